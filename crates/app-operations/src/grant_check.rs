@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::engines::store::EngineStore;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Job, RunsOn, report};
@@ -76,7 +76,6 @@ impl GrantCheck {
     }
 }
 
-#[async_trait]
 impl Job for GrantCheck {
     fn name(&self) -> &'static str {
         "grant check"
@@ -87,11 +86,13 @@ impl Job for GrantCheck {
         RunsOn::EveryNode
     }
 
-    async fn round(&self) -> Duration {
-        if !self.grants.accepts_tokens() {
-            return NOT_READY_INTERVAL;
-        }
-        report("failed to verify roles and tokens", self.step().await).unwrap_or(CHECK_INTERVAL)
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            if !self.grants.accepts_tokens() {
+                return NOT_READY_INTERVAL;
+            }
+            report("failed to verify roles and tokens", self.step().await).unwrap_or(CHECK_INTERVAL)
+        })
     }
 }
 

@@ -10,7 +10,7 @@ mod problems;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_engine::CallOutcome;
 
@@ -22,7 +22,6 @@ use crate::problem::{Problem, Source, Subject};
 use crate::state::replica::Replica;
 
 /// The host of secrets engines or of auth methods.
-#[async_trait]
 pub(crate) trait Caller: Send + Sync + 'static {
     /// Identifies a connection or an operation, also after its mount has moved.
     type Id: Clone + Ord + Send + Sync;
@@ -43,7 +42,7 @@ pub(crate) trait Caller: Send + Sync + 'static {
     fn problem(kind: Kind, subject: Subject, since: Timestamp, cause: &str) -> Problem;
 
     /// An error means that no call was made.
-    async fn probe(&self, connection: &Self::Id) -> Result<CallOutcome, AppError>;
+    fn probe<'a>(&'a self, connection: &'a Self::Id) -> BoxFuture<'a, Result<CallOutcome, AppError>>;
 }
 
 /// Something that exists in the replicated state.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 pub use hyperion_vault_cluster::{
     ClusterStatus, CompactionStatus, KmsFinding, MemberChange, MemberStatus, MembershipError, ProposeError,
     Role,
@@ -15,7 +15,6 @@ use hyperion_vault_core::state::{Command, Outcome, Rows};
 pub type View = Arc<dyn Rows + Send + Sync>;
 
 /// This node's access to the replicated state.
-#[async_trait]
 pub trait Consensus: Send + Sync + 'static {
     /// The state as of the latest applied command. Costs no disk access and opens no transaction.
     fn view(&self) -> View;
@@ -28,19 +27,27 @@ pub trait Consensus: Send + Sync + 'static {
     /// # Errors
     /// [`ProposeError`]; after [`ProposeError::NoQuorum`] and [`ProposeError::Halted`] the command may still
     /// be applied later.
-    async fn propose(&self, command: Command) -> Result<Outcome, ProposeError>;
+    fn propose(&self, command: Command) -> BoxFuture<'_, Result<Outcome, ProposeError>>;
 
     /// Like [`Consensus::propose`], waiting at most `limit`.
     ///
     /// # Errors
     /// [`ProposeError`].
-    async fn propose_within(&self, command: Command, limit: Duration) -> Result<Outcome, ProposeError> {
-        tokio::time::timeout(limit, self.propose(command)).await.unwrap_or(Err(ProposeError::NoQuorum))
+    fn propose_within(
+        &self,
+        command: Command,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<Outcome, ProposeError>> {
+        Box::pin(async move {
+            tokio::time::timeout(limit, self.propose(command)).await.unwrap_or(Err(ProposeError::NoQuorum))
+        })
     }
 
     /// Returns an index that covers every acknowledged change, or `None` if no leader provides one within `limit`.
-    async fn try_read_index(&self, limit: Duration) -> Option<u64> {
-        tokio::time::timeout(limit, self.barrier()).await.ok()?.ok().map(|()| self.applied_index())
+    fn try_read_index(&self, limit: Duration) -> BoxFuture<'_, Option<u64>> {
+        Box::pin(async move {
+            tokio::time::timeout(limit, self.barrier()).await.ok()?.ok().map(|()| self.applied_index())
+        })
     }
 
     /// Whether the leader and a majority of the voters answer this node's heartbeats, however slow its barriers are.
@@ -69,10 +76,10 @@ pub trait Consensus: Send + Sync + 'static {
     }
 
     /// Waits, with a timeout, until this node has applied every change that was acknowledged before the call.
-    async fn barrier(&self) -> Result<(), ProposeError>;
+    fn barrier(&self) -> BoxFuture<'_, Result<(), ProposeError>>;
 
     /// Waits until this node has applied the entry at `index`. Returns `false` on timeout.
-    async fn wait_applied(&self, index: u64, limit: Duration) -> bool;
+    fn wait_applied(&self, index: u64, limit: Duration) -> BoxFuture<'_, bool>;
 
     /// Returns the index of the last applied entry, or 0 if there is none.
     fn applied_index(&self) -> u64;
@@ -114,14 +121,12 @@ pub trait Consensus: Send + Sync + 'static {
 }
 
 /// Runs CPU-intensive jobs outside the threads that serve requests.
-#[async_trait]
 pub trait BlockingExecutor: Send + Sync + 'static {
     /// Returns when the job has finished or panicked.
-    async fn run(&self, job: Box<dyn FnOnce() + Send>);
+    fn run(&self, job: Box<dyn FnOnce() + Send>) -> BoxFuture<'_, ()>;
 }
 
 /// Application-level requests to other nodes.
-#[async_trait]
 pub trait Peers: Send + Sync + 'static {
     fn own_id(&self) -> u64;
 
@@ -129,15 +134,15 @@ pub trait Peers: Send + Sync + 'static {
     fn others(&self) -> Vec<u64>;
 
     /// Sends a request to `node` and waits at most `limit` for the response.
-    async fn request(&self, node: u64, request: Vec<u8>, limit: Duration) -> Result<Vec<u8>, String>;
+    fn request(&self, node: u64, request: Vec<u8>, limit: Duration)
+    -> BoxFuture<'_, Result<Vec<u8>, String>>;
 }
 
 /// Reads and changes cluster membership.
-#[async_trait]
 pub trait Membership: Send + Sync + 'static {
     /// The members as this node sees them.
     fn status(&self) -> ClusterStatus;
 
     /// Submits a change to the leader and waits for it, with a timeout.
-    async fn change(&self, change: MemberChange) -> Result<(), MembershipError>;
+    fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), MembershipError>>;
 }

@@ -7,7 +7,7 @@ mod secret_ids;
 
 use std::net::IpAddr;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_auth::INVALID_SECRET_ID;
 use hyperion_vault_auth::token_input::{allows, is_within};
 use hyperion_vault_auth::{
@@ -20,53 +20,62 @@ const INVALID_CREDENTIALS: AuthError = AuthError::WrongCredentials(INVALID_SECRE
 
 pub struct AppRoleMethod;
 
-#[async_trait]
 impl Method for AppRoleMethod {
     fn declaration(&self) -> &'static Declaration {
         &routes::DECLARATION
     }
 
-    async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError> {
-        if request.route.purpose == Purpose::SecretIds {
-            return secret_ids::manage(request).await;
-        }
-        if request.route.is_field {
-            return role_field::manage(request).await;
-        }
-        role::manage(request).await
+    fn manage<'a>(&'a self, request: &'a mut Request<'_>) -> BoxFuture<'a, Result<Response, AuthError>> {
+        Box::pin(async move {
+            if request.route.purpose == Purpose::SecretIds {
+                return secret_ids::manage(request).await;
+            }
+            if request.route.is_field {
+                return role_field::manage(request).await;
+            }
+            role::manage(request).await
+        })
     }
 
-    async fn verify(&self, host: &dyn Host, credential: Credential<'_>) -> Result<Verified, AuthError> {
-        let Credential::Request { fields, client, .. } = credential else {
-            return Err(AuthError::undeclared());
-        };
-        let secret_id = Zeroizing::new(fields.text("secret_id")?.unwrap_or_default());
-        let role_id = required(fields.text("role_id")?, "role_id")?;
-        // Input from a file or pipe often ends in a newline, which is never part of a role ID.
-        let (name, role) = host.role_by_id(without_line_break(&role_id))?.ok_or(INVALID_CREDENTIALS)?;
-        host.select_role(&name)?;
-        if !allows(role.secret_id_allowed_ips.as_deref(), client) {
-            return Err(INVALID_CREDENTIALS);
-        }
-        let grant =
-            role.needs_secret_id.then(|| verify_secret_id(host, &role, &secret_id, client)).transpose()?;
-        let mut verified = Verified {
-            alias: Alias { name: role.role_id.to_string(), has_metadata: true, is_person: false },
-            subject: name.to_string(),
-            role: name,
-            token: role.token,
-            // An orchestrator may log in on behalf of the machine that the token is bound to.
-            may_delegate: true,
-            ..Verified::default()
-        };
-        if let Some(grant) = grant {
-            verified
-                .metadata
-                .extend(grant.metadata.iter().map(|(key, value)| (key.to_owned(), value.to_owned())));
-            verified.token.allowed_ips = grant.token_allowed_ips.or(verified.token.allowed_ips);
-            verified.secret_id = Some((role.id, grant.accessor));
-        }
-        Ok(verified)
+    fn verify<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        credential: Credential<'a>,
+    ) -> BoxFuture<'a, Result<Verified, AuthError>> {
+        Box::pin(async move {
+            let Credential::Request { fields, client, .. } = credential else {
+                return Err(AuthError::undeclared());
+            };
+            let secret_id = Zeroizing::new(fields.text("secret_id")?.unwrap_or_default());
+            let role_id = required(fields.text("role_id")?, "role_id")?;
+            // Input from a file or pipe often ends in a newline, which is never part of a role ID.
+            let (name, role) = host.role_by_id(without_line_break(&role_id))?.ok_or(INVALID_CREDENTIALS)?;
+            host.select_role(&name)?;
+            if !allows(role.secret_id_allowed_ips.as_deref(), client) {
+                return Err(INVALID_CREDENTIALS);
+            }
+            let grant = role
+                .needs_secret_id
+                .then(|| verify_secret_id(host, &role, &secret_id, client))
+                .transpose()?;
+            let mut verified = Verified {
+                alias: Alias { name: role.role_id.to_string(), has_metadata: true, is_person: false },
+                subject: name.to_string(),
+                role: name,
+                token: role.token,
+                // An orchestrator may log in on behalf of the machine that the token is bound to.
+                may_delegate: true,
+                ..Verified::default()
+            };
+            if let Some(grant) = grant {
+                verified
+                    .metadata
+                    .extend(grant.metadata.iter().map(|(key, value)| (key.to_owned(), value.to_owned())));
+                verified.token.allowed_ips = grant.token_allowed_ips.or(verified.token.allowed_ips);
+                verified.secret_id = Some((role.id, grant.accessor));
+            }
+            Ok(verified)
+        })
     }
 }
 

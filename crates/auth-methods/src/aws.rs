@@ -10,7 +10,7 @@ mod signed_request;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_auth::Verb::{Read, Write};
 use hyperion_vault_auth::{
     Alias, AuthError, Credential, Declaration, Host, Method, PresentedCertificates, Request, Response,
@@ -36,55 +36,67 @@ pub struct AwsMethod {
     calls: Calls,
 }
 
-#[async_trait]
 impl Method for AwsMethod {
     fn declaration(&self) -> &'static Declaration {
         &routes::DECLARATION
     }
 
-    async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError> {
-        match (request.route.verb, request.route.pattern) {
-            (Read, "role/{}") => role::read(request),
-            (Write, "role/{}") => role::write(request, &self.calls).await,
-            _ => config::manage(request).await,
-        }
+    fn manage<'a>(&'a self, request: &'a mut Request<'_>) -> BoxFuture<'a, Result<Response, AuthError>> {
+        Box::pin(async move {
+            match (request.route.verb, request.route.pattern) {
+                (Read, "role/{}") => role::read(request),
+                (Write, "role/{}") => role::write(request, &self.calls).await,
+                _ => config::manage(request).await,
+            }
+        })
     }
 
-    async fn probe(&self, host: &dyn Host) -> Result<CallOutcome, AuthError> {
-        self.calls.probe(&ClientConfig::load(host)?).await.map(|()| CallOutcome::Worked)
+    fn probe<'a>(&'a self, host: &'a dyn Host) -> BoxFuture<'a, Result<CallOutcome, AuthError>> {
+        Box::pin(
+            async move { self.calls.probe(&ClientConfig::load(host)?).await.map(|()| CallOutcome::Worked) },
+        )
     }
 
-    async fn verify(&self, host: &dyn Host, credential: Credential<'_>) -> Result<Verified, AuthError> {
-        let Credential::Request { fields, .. } = credential else { return Err(AuthError::undeclared()) };
-        let config = ClientConfig::load(host)?;
-        let request = StsRequest::parse(fields, &config.sts_policy())?;
-        let named = fields.text("role")?.filter(|name| !name.is_empty());
-        let named = named.map(|name| select_role(host, &name)).transpose()?;
-        let caller = self.calls.caller(&config, request).await?;
-        let (name, stored) = named.map_or_else(|| select_role(host, caller.principal.name()), Ok)?;
-        let role: Role = row::decode(&stored.data)?;
-        self.check_bound(host, &role, &caller.principal, &caller.unique_id).await?;
-        Ok(Verified {
-            role: name,
-            token: stored.token,
-            ..identify(&IdentityConfig::load(host)?, &role, &caller)
+    fn verify<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        credential: Credential<'a>,
+    ) -> BoxFuture<'a, Result<Verified, AuthError>> {
+        Box::pin(async move {
+            let Credential::Request { fields, .. } = credential else { return Err(AuthError::undeclared()) };
+            let config = ClientConfig::load(host)?;
+            let request = StsRequest::parse(fields, &config.sts_policy())?;
+            let named = fields.text("role")?.filter(|name| !name.is_empty());
+            let named = named.map(|name| select_role(host, &name)).transpose()?;
+            let caller = self.calls.caller(&config, request).await?;
+            let (name, stored) = named.map_or_else(|| select_role(host, caller.principal.name()), Ok)?;
+            let role: Role = row::decode(&stored.data)?;
+            self.check_bound(host, &role, &caller.principal, &caller.unique_id).await?;
+            Ok(Verified {
+                role: name,
+                token: stored.token,
+                ..identify(&IdentityConfig::load(host)?, &role, &caller)
+            })
         })
     }
 
     /// Requires that the role still names the principal. STS cannot be asked again without a new signature.
-    async fn check_renewal(
-        &self,
-        host: &dyn Host,
-        role: &ClusterSetting,
-        grant: &TokenGrant,
-        _: &PresentedCertificates,
-    ) -> Result<(), AuthError> {
-        let ClusterSetting::MethodRole(stored) = role else { return Err(AuthError::undeclared()) };
-        let principal = grant.metadata.get(PRINCIPAL_KEY).and_then(Principal::parse);
-        let recorded = principal.zip(grant.metadata.get(UNIQUE_ID_KEY));
-        let (principal, id) = recorded.ok_or_else(|| AuthError::internal("an AWS login has no principal"))?;
-        let role: Role = row::decode(&stored.data)?;
-        self.check_bound(host, &role, &principal, id).await
+    fn check_renewal<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        role: &'a ClusterSetting,
+        grant: &'a TokenGrant,
+        _: &'a PresentedCertificates,
+    ) -> BoxFuture<'a, Result<(), AuthError>> {
+        Box::pin(async move {
+            let ClusterSetting::MethodRole(stored) = role else { return Err(AuthError::undeclared()) };
+            let principal = grant.metadata.get(PRINCIPAL_KEY).and_then(Principal::parse);
+            let recorded = principal.zip(grant.metadata.get(UNIQUE_ID_KEY));
+            let (principal, id) =
+                recorded.ok_or_else(|| AuthError::internal("an AWS login has no principal"))?;
+            let role: Role = row::decode(&stored.data)?;
+            self.check_bound(host, &role, &principal, id).await
+        })
     }
 }
 

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_auth::{
     Alias, AuthError, Credential, Declaration, Host, Method, PresentedCertificates, Request, Response,
     Verified,
@@ -39,68 +39,76 @@ const EXPIRED: &str = "expired client certificate";
 
 pub struct CertificateMethod;
 
-#[async_trait]
 impl Method for CertificateMethod {
     fn declaration(&self) -> &'static Declaration {
         &routes::DECLARATION
     }
 
-    async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError> {
-        api::manage(request).await
+    fn manage<'a>(&'a self, request: &'a mut Request<'_>) -> BoxFuture<'a, Result<Response, AuthError>> {
+        Box::pin(api::manage(request))
     }
 
-    async fn verify(&self, host: &dyn Host, credential: Credential<'_>) -> Result<Verified, AuthError> {
-        let Credential::Request { fields, certificates, .. } = credential else {
-            return Err(AuthError::undeclared());
-        };
-        let RoleMatch { name, role, names } =
-            certificate_role(host, &fields.text("name")?.unwrap_or_default(), certificates).await?;
-        host.select_role(&name)?;
-        let names = names?;
-        let config = host.setting::<CertificateConfig>(&AuthName::default())?.unwrap_or_default();
-        let has_metadata = config.has_alias_metadata.is_some();
-        let mut metadata = names.metadata(has_metadata);
-        metadata
-            .extend(certificates.first().into_iter().flat_map(|leaf| metadata::of_extensions(leaf, &role)));
-        Ok(Verified {
-            alias: Alias { name: names.alias_name().to_owned(), has_metadata, ..Alias::default() },
-            subject: names.common_name().unwrap_or(name.as_str()).to_owned(),
-            display_name: Some(
-                role.display_name.as_ref().map_or(name.as_str(), TokenText::as_str).to_owned(),
-            ),
-            metadata: metadata.into_iter().collect(),
-            certificates: unbound::recorded(host, &config, certificates)?,
-            role: name,
-            token: role.token,
-            ..Verified::default()
+    fn verify<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        credential: Credential<'a>,
+    ) -> BoxFuture<'a, Result<Verified, AuthError>> {
+        Box::pin(async move {
+            let Credential::Request { fields, certificates, .. } = credential else {
+                return Err(AuthError::undeclared());
+            };
+            let RoleMatch { name, role, names } =
+                certificate_role(host, &fields.text("name")?.unwrap_or_default(), certificates).await?;
+            host.select_role(&name)?;
+            let names = names?;
+            let config = host.setting::<CertificateConfig>(&AuthName::default())?.unwrap_or_default();
+            let has_metadata = config.has_alias_metadata.is_some();
+            let mut metadata = names.metadata(has_metadata);
+            metadata.extend(
+                certificates.first().into_iter().flat_map(|leaf| metadata::of_extensions(leaf, &role)),
+            );
+            Ok(Verified {
+                alias: Alias { name: names.alias_name().to_owned(), has_metadata, ..Alias::default() },
+                subject: names.common_name().unwrap_or(name.as_str()).to_owned(),
+                display_name: Some(
+                    role.display_name.as_ref().map_or(name.as_str(), TokenText::as_str).to_owned(),
+                ),
+                metadata: metadata.into_iter().collect(),
+                certificates: unbound::recorded(host, &config, certificates)?,
+                role: name,
+                token: role.token,
+                ..Verified::default()
+            })
         })
     }
 
     /// Requires the certificate that was used at login, and that the role still accepts it. With `disable_binding`, it
     /// only must not be revoked.
-    async fn check_renewal(
-        &self,
-        host: &dyn Host,
-        role: &ClusterSetting,
-        grant: &TokenGrant,
-        presented: &PresentedCertificates,
-    ) -> Result<(), AuthError> {
-        let ClusterSetting::CertificateRole(role) = role else { return Err(AuthError::undeclared()) };
-        if host
-            .setting::<CertificateConfig>(&AuthName::default())?
-            .is_some_and(|config| config.disables_binding)
-        {
-            return unbound::check(host, role, grant).await;
-        }
-        let names = check(host, role, presented, &mut Revocations::load(host)?).await?;
-        let differs = |for_alias| {
-            names.metadata(for_alias).iter().any(|(key, value)| grant.metadata.get(key) != Some(value))
-        };
-        if differs(false) && differs(true) {
-            let reason = "the client certificate differs from the one used at login";
-            return Err(AuthError::not_admitted("different client certificate", reason));
-        }
-        Ok(())
+    fn check_renewal<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        role: &'a ClusterSetting,
+        grant: &'a TokenGrant,
+        presented: &'a PresentedCertificates,
+    ) -> BoxFuture<'a, Result<(), AuthError>> {
+        Box::pin(async move {
+            let ClusterSetting::CertificateRole(role) = role else { return Err(AuthError::undeclared()) };
+            if host
+                .setting::<CertificateConfig>(&AuthName::default())?
+                .is_some_and(|config| config.disables_binding)
+            {
+                return unbound::check(host, role, grant).await;
+            }
+            let names = check(host, role, presented, &mut Revocations::load(host)?).await?;
+            let differs = |for_alias| {
+                names.metadata(for_alias).iter().any(|(key, value)| grant.metadata.get(key) != Some(value))
+            };
+            if differs(false) && differs(true) {
+                let reason = "the client certificate differs from the one used at login";
+                return Err(AuthError::not_admitted("different client certificate", reason));
+            }
+            Ok(())
+        })
     }
 }
 

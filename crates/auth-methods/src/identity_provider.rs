@@ -1,6 +1,6 @@
 //! The port through which auth methods call external identity providers.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_auth::{AuthError, OAuthError, invalid};
 use zeroize::Zeroizing;
 
@@ -10,28 +10,38 @@ const URL_BYTES_MAX: usize = 2_048;
 
 /// A client for token issuers and Kubernetes. Implementations limit time and response size, follow no redirects, and
 /// require TLS except on loopback.
-#[async_trait]
 pub trait IdentityProvider: Send + Sync + 'static {
     /// Fetches a public JSON document, such as a JWKS. Verifies the server with `ca_pem`, or with the system CAs if it
     /// is `None`.
-    async fn document(&self, url: &str, ca_pem: Option<&str>) -> Result<Vec<u8>, ProviderError>;
+    fn document<'a>(
+        &'a self,
+        url: &'a str,
+        ca_pem: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<Vec<u8>, ProviderError>>;
 
     /// Calls an issuer's token or userinfo endpoint. The JSON response may contain secrets.
     ///
     /// # Errors
     /// [`ProviderError::VaultRefused`] if the issuer rejects the `Authorization` header or the client's secret, and
     /// [`ProviderError::OAuth`] or [`ProviderError::Refused`] if it rejects other form parameters.
-    async fn request(&self, request: ProviderRequest<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError>;
+    fn request<'a>(
+        &'a self,
+        request: ProviderRequest<'a>,
+    ) -> BoxFuture<'a, Result<Zeroizing<Vec<u8>>, ProviderError>>;
 
     /// Returns the JSON of a Kubernetes namespace.
-    async fn namespace(&self, api: KubernetesApi<'_>, name: &str) -> Result<Vec<u8>, ProviderError>;
+    fn namespace<'a>(
+        &'a self,
+        api: KubernetesApi<'a>,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<u8>, ProviderError>>;
 
     /// Submits a JSON `TokenReview` to Kubernetes and returns the JSON response.
-    async fn review_token(
-        &self,
-        api: KubernetesApi<'_>,
+    fn review_token<'a>(
+        &'a self,
+        api: KubernetesApi<'a>,
         review: Zeroizing<Vec<u8>>,
-    ) -> Result<Vec<u8>, ProviderError>;
+    ) -> BoxFuture<'a, Result<Vec<u8>, ProviderError>>;
 
     /// Counts a login that failed with [`ProviderError::VaultRefused`], for the operator's alert.
     fn count_refusal(&self) {}

@@ -25,7 +25,7 @@ mod stored;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_auth::{
     Alias, AuthError, Credential, Declaration, Host, Method, Request, Response, SignOn, Verified, required,
 };
@@ -45,37 +45,50 @@ pub struct JwtMethod {
     issuer_keys: IssuerKeys,
 }
 
-#[async_trait]
 impl Method for JwtMethod {
     fn declaration(&self) -> &'static Declaration {
         &routes::DECLARATION
     }
 
-    async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError> {
-        api::manage(&self.issuer_keys, request).await
+    fn manage<'a>(&'a self, request: &'a mut Request<'_>) -> BoxFuture<'a, Result<Response, AuthError>> {
+        Box::pin(api::manage(&self.issuer_keys, request))
     }
 
-    async fn probe(&self, host: &dyn Host) -> Result<CallOutcome, AuthError> {
-        if let Some(source) = host.setting::<JwtConfig>(&AuthName::default())?.as_ref().and_then(Source::of) {
-            self.issuer_keys.probe(&source).await.map_err(keys_unavailable)?;
-        }
-        Ok(CallOutcome::Worked)
+    fn probe<'a>(&'a self, host: &'a dyn Host) -> BoxFuture<'a, Result<CallOutcome, AuthError>> {
+        Box::pin(async move {
+            if let Some(source) =
+                host.setting::<JwtConfig>(&AuthName::default())?.as_ref().and_then(Source::of)
+            {
+                self.issuer_keys.probe(&source).await.map_err(keys_unavailable)?;
+            }
+            Ok(CallOutcome::Worked)
+        })
     }
 
     fn caches_answers(&self) -> bool {
         true
     }
 
-    async fn verify(&self, host: &dyn Host, credential: Credential<'_>) -> Result<Verified, AuthError> {
-        match credential {
-            Credential::Request { fields, .. } => self.verify_jwt(host, fields).await,
-            Credential::SignOn(callback) => self.finish_sign_on(host, callback).await,
-            Credential::Password { .. } => Err(AuthError::undeclared()),
-        }
+    fn verify<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        credential: Credential<'a>,
+    ) -> BoxFuture<'a, Result<Verified, AuthError>> {
+        Box::pin(async move {
+            match credential {
+                Credential::Request { fields, .. } => self.verify_jwt(host, fields).await,
+                Credential::SignOn(callback) => self.finish_sign_on(host, callback).await,
+                Credential::Password { .. } => Err(AuthError::undeclared()),
+            }
+        })
     }
 
-    async fn begin_sign_on(&self, host: &dyn Host, request: SignOn<'_>) -> Result<String, AuthError> {
-        self.authorization_url(host, request).await
+    fn begin_sign_on<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        request: SignOn<'a>,
+    ) -> BoxFuture<'a, Result<String, AuthError>> {
+        Box::pin(self.authorization_url(host, request))
     }
 
     fn current_directory(&self, host: &dyn Host) -> Result<Option<DirectoryId>, AuthError> {

@@ -7,7 +7,7 @@ mod selector;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_auth::{
     Alias, AuthError, Credential, Declaration, Host, Method, PresentedCertificates, Request, Response,
     Verified, required,
@@ -36,58 +36,67 @@ pub struct KubernetesMethod {
     reviews: Semaphore,
 }
 
-#[async_trait]
 impl Method for KubernetesMethod {
     fn declaration(&self) -> &'static Declaration {
         &routes::DECLARATION
     }
 
-    async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError> {
-        api::manage(request).await
+    fn manage<'a>(&'a self, request: &'a mut Request<'_>) -> BoxFuture<'a, Result<Response, AuthError>> {
+        Box::pin(api::manage(request))
     }
 
     /// Submits a text that is no token for review.
-    async fn probe(&self, host: &dyn Host) -> Result<CallOutcome, AuthError> {
-        const TOKEN: &str = "hyperion-vault-probe";
-        let Some(config) = host.setting::<KubernetesConfig>(&AuthName::default())? else {
-            return Ok(CallOutcome::Worked);
-        };
-        let reviewer = config.reviewer_jwt.as_ref().map(|jwt| host.open_text(jwt)).transpose()?;
-        let api = api_server(&config, reviewer.as_ref(), TOKEN);
-        match self.provider.review_token(api, review_request(TOKEN, None)?).await {
-            Ok(_) | Err(ProviderError::Refused) => Ok(CallOutcome::Worked),
-            Err(ProviderError::VaultRefused(cause)) => Ok(CallOutcome::LoginRefused(format!(
-                "Kubernetes refuses the vault's own reviewer token: {cause}"
-            ))),
-            Err(error) => Err(AuthError::unavailable("the Kubernetes TokenReview request failed", error)),
-        }
+    fn probe<'a>(&'a self, host: &'a dyn Host) -> BoxFuture<'a, Result<CallOutcome, AuthError>> {
+        Box::pin(async move {
+            const TOKEN: &str = "hyperion-vault-probe";
+            let Some(config) = host.setting::<KubernetesConfig>(&AuthName::default())? else {
+                return Ok(CallOutcome::Worked);
+            };
+            let reviewer = config.reviewer_jwt.as_ref().map(|jwt| host.open_text(jwt)).transpose()?;
+            let api = api_server(&config, reviewer.as_ref(), TOKEN);
+            match self.provider.review_token(api, review_request(TOKEN, None)?).await {
+                Ok(_) | Err(ProviderError::Refused) => Ok(CallOutcome::Worked),
+                Err(ProviderError::VaultRefused(cause)) => Ok(CallOutcome::LoginRefused(format!(
+                    "Kubernetes refuses the vault's own reviewer token: {cause}"
+                ))),
+                Err(error) => Err(AuthError::unavailable("the Kubernetes TokenReview request failed", error)),
+            }
+        })
     }
 
-    async fn verify(&self, host: &dyn Host, credential: Credential<'_>) -> Result<Verified, AuthError> {
-        let Credential::Request { fields, .. } = credential else { return Err(AuthError::undeclared()) };
-        let jwt = Zeroizing::new(required(fields.text("jwt")?, "jwt")?);
-        let role = required(fields.text("role")?, "role")?;
-        let config: KubernetesConfig = host.config()?;
-        let (role_name, role) =
-            host.role::<KubernetesRole>(&role)?.ok_or(AuthError::UnknownRole("invalid role name"))?;
-        host.select_role(&role_name)?;
-        let user = self.review(host, &config, &role, &jwt).await?;
-        admit(role_name, role, &user)
+    fn verify<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        credential: Credential<'a>,
+    ) -> BoxFuture<'a, Result<Verified, AuthError>> {
+        Box::pin(async move {
+            let Credential::Request { fields, .. } = credential else { return Err(AuthError::undeclared()) };
+            let jwt = Zeroizing::new(required(fields.text("jwt")?, "jwt")?);
+            let role = required(fields.text("role")?, "role")?;
+            let config: KubernetesConfig = host.config()?;
+            let (role_name, role) =
+                host.role::<KubernetesRole>(&role)?.ok_or(AuthError::UnknownRole("invalid role name"))?;
+            host.select_role(&role_name)?;
+            let user = self.review(host, &config, &role, &jwt).await?;
+            admit(role_name, role, &user)
+        })
     }
 
     /// Requires that the role still names the service account. The labels of its namespace are not read again.
-    async fn check_renewal(
-        &self,
-        _: &dyn Host,
-        role: &ClusterSetting,
-        grant: &TokenGrant,
-        _: &PresentedCertificates,
-    ) -> Result<(), AuthError> {
-        let ClusterSetting::KubernetesRole(role) = role else { return Err(AuthError::undeclared()) };
-        let value = |key| grant.metadata.get(key).unwrap_or_default();
-        Account { namespace: value("service_account_namespace"), name: value("service_account_name") }
-            .check(role)
-            .map(drop)
+    fn check_renewal<'a>(
+        &'a self,
+        _: &'a dyn Host,
+        role: &'a ClusterSetting,
+        grant: &'a TokenGrant,
+        _: &'a PresentedCertificates,
+    ) -> BoxFuture<'a, Result<(), AuthError>> {
+        Box::pin(async move {
+            let ClusterSetting::KubernetesRole(role) = role else { return Err(AuthError::undeclared()) };
+            let value = |key| grant.metadata.get(key).unwrap_or_default();
+            Account { namespace: value("service_account_namespace"), name: value("service_account_name") }
+                .check(role)
+                .map(drop)
+        })
     }
 }
 

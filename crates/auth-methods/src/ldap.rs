@@ -12,7 +12,7 @@ pub mod syntax;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_auth::{
     Alias, AuthError, Credential, Declaration, Host, Method, Recheck, Request, Response, UNREADABLE_ACCOUNT,
     Verb, Verified,
@@ -89,77 +89,106 @@ impl LdapMethod {
     }
 }
 
-#[async_trait]
 impl Method for LdapMethod {
     fn declaration(&self) -> &'static Declaration {
         &routes::DECLARATION
     }
 
-    async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError> {
-        match (request.route.pattern, request.route.verb) {
-            (config::PATH, Verb::Write) => config::write(request, &*self.directory).await,
-            (config::PATH, _) => match request.stored::<MethodRole>()? {
-                Some(row) => Response::json(&Config::decode(row)?.fields()),
-                None => Ok(Response::Defaults(Config::default().fields())),
-            },
-            _ => self.check(request.host, request.name.as_str()).await,
-        }
-    }
-
-    async fn probe(&self, host: &dyn Host) -> Result<CallOutcome, AuthError> {
-        let Some(row) = host.setting::<MethodRole>(&config::row_name()?)? else {
-            return Ok(CallOutcome::Worked);
-        };
-        Ok(servers::probe(&*self.directory, &Config::decode(row)?).await)
-    }
-
-    async fn verify(&self, host: &dyn Host, credential: Credential<'_>) -> Result<Verified, AuthError> {
-        let Credential::Password { name, password } = credential else { return Err(AuthError::undeclared()) };
-        let config = Config::load(host)?;
-        // A directory may read a password only up to a NUL, and accept an empty one as an anonymous bind.
-        if password.len() > PASSWORD_BYTES_MAX || password.contains('\0') {
-            return Err(INVALID_CREDENTIALS);
-        }
-        let account = self.ask(host, &config, name, Goal::LogIn(password.as_str())).await?;
-        verified(config, account.map_err(|_| INVALID_CREDENTIALS)?)
-    }
-
-    async fn verify_again(&self, host: &dyn Host, login: Recheck<'_>) -> Result<Option<Verified>, AuthError> {
-        let config = Config::load(host)?;
-        let name = login.metadata.get(UserMapping::USERNAME).unwrap_or_default();
-        let refused = |reason: &str| match reason {
-            NEEDS_SERVICE_ACCOUNT => AuthError::not_admitted(UNREADABLE_ACCOUNT, reason),
-            _ => AuthError::not_admitted("directory account changed", reason),
-        };
-        let goal = Goal::Recheck(login.occasion, AtLogin::from_metadata(login.metadata));
-        let account = self.ask(host, &config, name, goal).await?.map_err(refused)?;
-        if !login
-            .metadata
-            .get(STAMP)
-            .is_some_and(|stamp| stamp == account.stamp || stamp == account.short_stamp)
-        {
-            return Err(refused("the account or its password was replaced; log in again"));
-        }
-        verified(config, account).map(Some)
-    }
-
-    async fn usernames_for(&self, host: &dyn Host, address: &str) -> Result<Vec<String>, AuthError> {
-        let Some(row) = host.setting::<MethodRole>(&config::row_name()?)? else { return Ok(Vec::new()) };
-        let config = Config::decode(row)?;
-        let found = self.ask(host, &config, address, Goal::FindAddress).await?;
-        Ok(found.map(|account| account.usernames).unwrap_or_default())
-    }
-
-    async fn look_up(&self, host: &dyn Host, name: &str) -> Result<Option<Verified>, AuthError> {
-        let Some(row) = host.setting::<MethodRole>(&config::row_name()?)? else { return Ok(None) };
-        let config = Config::decode(row)?;
-        match self.identify(host, &config, name).await? {
-            Ok(account) => verified(config, account).map(Some),
-            Err(NEEDS_SERVICE_ACCOUNT) => {
-                Err(AuthError::not_admitted(UNREADABLE_ACCOUNT, NEEDS_SERVICE_ACCOUNT))
+    fn manage<'a>(&'a self, request: &'a mut Request<'_>) -> BoxFuture<'a, Result<Response, AuthError>> {
+        Box::pin(async move {
+            match (request.route.pattern, request.route.verb) {
+                (config::PATH, Verb::Write) => config::write(request, &*self.directory).await,
+                (config::PATH, _) => match request.stored::<MethodRole>()? {
+                    Some(row) => Response::json(&Config::decode(row)?.fields()),
+                    None => Ok(Response::Defaults(Config::default().fields())),
+                },
+                _ => self.check(request.host, request.name.as_str()).await,
             }
-            Err(_) => Ok(None),
-        }
+        })
+    }
+
+    fn probe<'a>(&'a self, host: &'a dyn Host) -> BoxFuture<'a, Result<CallOutcome, AuthError>> {
+        Box::pin(async move {
+            let Some(row) = host.setting::<MethodRole>(&config::row_name()?)? else {
+                return Ok(CallOutcome::Worked);
+            };
+            Ok(servers::probe(&*self.directory, &Config::decode(row)?).await)
+        })
+    }
+
+    fn verify<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        credential: Credential<'a>,
+    ) -> BoxFuture<'a, Result<Verified, AuthError>> {
+        Box::pin(async move {
+            let Credential::Password { name, password } = credential else {
+                return Err(AuthError::undeclared());
+            };
+            let config = Config::load(host)?;
+            // A directory may read a password only up to a NUL, and accept an empty one as an anonymous bind.
+            if password.len() > PASSWORD_BYTES_MAX || password.contains('\0') {
+                return Err(INVALID_CREDENTIALS);
+            }
+            let account = self.ask(host, &config, name, Goal::LogIn(password.as_str())).await?;
+            verified(config, account.map_err(|_| INVALID_CREDENTIALS)?)
+        })
+    }
+
+    fn verify_again<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        login: Recheck<'a>,
+    ) -> BoxFuture<'a, Result<Option<Verified>, AuthError>> {
+        Box::pin(async move {
+            let config = Config::load(host)?;
+            let name = login.metadata.get(UserMapping::USERNAME).unwrap_or_default();
+            let refused = |reason: &str| match reason {
+                NEEDS_SERVICE_ACCOUNT => AuthError::not_admitted(UNREADABLE_ACCOUNT, reason),
+                _ => AuthError::not_admitted("directory account changed", reason),
+            };
+            let goal = Goal::Recheck(login.occasion, AtLogin::from_metadata(login.metadata));
+            let account = self.ask(host, &config, name, goal).await?.map_err(refused)?;
+            if !login
+                .metadata
+                .get(STAMP)
+                .is_some_and(|stamp| stamp == account.stamp || stamp == account.short_stamp)
+            {
+                return Err(refused("the account or its password was replaced; log in again"));
+            }
+            verified(config, account).map(Some)
+        })
+    }
+
+    fn usernames_for<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        address: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<String>, AuthError>> {
+        Box::pin(async move {
+            let Some(row) = host.setting::<MethodRole>(&config::row_name()?)? else { return Ok(Vec::new()) };
+            let config = Config::decode(row)?;
+            let found = self.ask(host, &config, address, Goal::FindAddress).await?;
+            Ok(found.map(|account| account.usernames).unwrap_or_default())
+        })
+    }
+
+    fn look_up<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Option<Verified>, AuthError>> {
+        Box::pin(async move {
+            let Some(row) = host.setting::<MethodRole>(&config::row_name()?)? else { return Ok(None) };
+            let config = Config::decode(row)?;
+            match self.identify(host, &config, name).await? {
+                Ok(account) => verified(config, account).map(Some),
+                Err(NEEDS_SERVICE_ACCOUNT) => {
+                    Err(AuthError::not_admitted(UNREADABLE_ACCOUNT, NEEDS_SERVICE_ACCOUNT))
+                }
+                Err(_) => Ok(None),
+            }
+        })
     }
 }
 

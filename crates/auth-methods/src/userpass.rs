@@ -4,7 +4,7 @@ mod api;
 mod passwords;
 pub(crate) mod routes;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_auth::invitation::{self, Ticket};
 use hyperion_vault_auth::{
     Alias, AuthError, Credential, Declaration, Host, Method, Request, Response, Verified, invalid,
@@ -22,48 +22,57 @@ pub struct UserPassMethod {
     passwords: Passwords,
 }
 
-#[async_trait]
 impl Method for UserPassMethod {
     fn declaration(&self) -> &'static Declaration {
         &routes::DECLARATION
     }
 
-    async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError> {
-        api::manage(self, request).await
+    fn manage<'a>(&'a self, request: &'a mut Request<'_>) -> BoxFuture<'a, Result<Response, AuthError>> {
+        Box::pin(api::manage(self, request))
     }
 
-    async fn verify(&self, host: &dyn Host, credential: Credential<'_>) -> Result<Verified, AuthError> {
-        let Credential::Password { name, password } = credential else { return Err(AuthError::undeclared()) };
-        if password.len() > PASSWORD_BYTES_MAX {
-            return Err(INVALID_CREDENTIALS);
-        }
-        let name = AuthName::parse(&name.to_lowercase()).ok();
-        let user = name.as_ref().map(|name| host.setting::<User>(name)).transpose()?.flatten();
-        let user = user.filter(|user| !invitation::is_pending(user));
-        let hash = user.as_ref().map(|user| user.password_hash.clone());
-        let is_match = self.passwords.verify(password, hash).await?;
-        let (name, user) = name.zip(user).filter(|_| is_match).ok_or(INVALID_CREDENTIALS)?;
-        Ok(Verified {
-            alias: Alias { name: name.to_string(), has_metadata: false, is_person: true },
-            subject: name.to_string(),
-            display_name: Some(name.to_string()),
-            role: name,
-            token: user.token,
-            ..Verified::default()
+    fn verify<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        credential: Credential<'a>,
+    ) -> BoxFuture<'a, Result<Verified, AuthError>> {
+        Box::pin(async move {
+            let Credential::Password { name, password } = credential else {
+                return Err(AuthError::undeclared());
+            };
+            if password.len() > PASSWORD_BYTES_MAX {
+                return Err(INVALID_CREDENTIALS);
+            }
+            let name = AuthName::parse(&name.to_lowercase()).ok();
+            let user = name.as_ref().map(|name| host.setting::<User>(name)).transpose()?.flatten();
+            let user = user.filter(|user| !invitation::is_pending(user));
+            let hash = user.as_ref().map(|user| user.password_hash.clone());
+            let is_match = self.passwords.verify(password, hash).await?;
+            let (name, user) = name.zip(user).filter(|_| is_match).ok_or(INVALID_CREDENTIALS)?;
+            Ok(Verified {
+                alias: Alias { name: name.to_string(), has_metadata: false, is_person: true },
+                subject: name.to_string(),
+                display_name: Some(name.to_string()),
+                role: name,
+                token: user.token,
+                ..Verified::default()
+            })
         })
     }
 
-    async fn hash_password(
-        &self,
-        host: &dyn Host,
+    fn hash_password<'a>(
+        &'a self,
+        host: &'a dyn Host,
         password: Zeroizing<String>,
-    ) -> Result<GuardedBytes, AuthError> {
-        if password.is_empty() || password.len() > PASSWORD_BYTES_MAX {
-            return Err(invalid("password", format_args!("must have 1 to {PASSWORD_BYTES_MAX} bytes")));
-        }
-        if let Some(ticket) = Ticket::parse(password.as_bytes()) {
-            return Ok(ticket.digest);
-        }
-        self.passwords.hash(password, host.random()).await
+    ) -> BoxFuture<'a, Result<GuardedBytes, AuthError>> {
+        Box::pin(async move {
+            if password.is_empty() || password.len() > PASSWORD_BYTES_MAX {
+                return Err(invalid("password", format_args!("must have 1 to {PASSWORD_BYTES_MAX} bytes")));
+            }
+            if let Some(ticket) = Ticket::parse(password.as_bytes()) {
+                return Ok(ticket.digest);
+            }
+            self.passwords.hash(password, host.random()).await
+        })
     }
 }

@@ -1,6 +1,6 @@
 //! What the server provides to an auth method.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::auth::{
     AppRole, AppRoleSecretId, AuthName, ClusterSetting, GuardedBytes, MethodSetting, SettingKind,
 };
@@ -13,7 +13,6 @@ use zeroize::Zeroizing;
 use crate::{AuthError, SecretIds, Statement};
 
 /// Read access to one mount.
-#[async_trait]
 pub trait Host: Send + Sync {
     fn mount(&self) -> &AuthName;
 
@@ -23,10 +22,13 @@ pub trait Host: Send + Sync {
     fn feature_level(&self) -> Result<u32, AuthError>;
 
     /// Returns those of the X.509 certificates, in DER, that a CA of this vault has revoked, or that depend on a revoked CA.
-    async fn revoked_among(&self, certificates: &[&[u8]]) -> Result<Vec<Vec<u8>>, AuthError>;
+    fn revoked_among<'a>(
+        &'a self,
+        certificates: &'a [&[u8]],
+    ) -> BoxFuture<'a, Result<Vec<Vec<u8>>, AuthError>>;
 
     /// Whether any certificate with this serial number is revoked in that sense. It may be another CA's.
-    async fn is_serial_revoked(&self, serial: &[u8]) -> Result<bool, AuthError>;
+    fn is_serial_revoked<'a>(&'a self, serial: &'a [u8]) -> BoxFuture<'a, Result<bool, AuthError>>;
 
     fn entropy(&self) -> &dyn Entropy;
 
@@ -97,15 +99,14 @@ impl dyn Host + '_ {
 }
 
 /// The row that a request was authorized for. A method can change no other.
-#[async_trait]
 pub trait Target: SecretIds {
     fn read(&self) -> Result<Option<ClusterSetting>, AuthError>;
 
     /// Checks the fields, and replaces the row with the result of `change`, which runs again after a concurrent write.
-    async fn change(
-        &mut self,
-        change: &(dyn Fn(Option<ClusterSetting>) -> Result<ClusterSetting, AuthError> + Sync),
-    ) -> Result<(), AuthError>;
+    fn change<'a>(
+        &'a mut self,
+        change: &'a (dyn Fn(Option<ClusterSetting>) -> Result<ClusterSetting, AuthError> + Sync),
+    ) -> BoxFuture<'a, Result<(), AuthError>>;
 
     /// Rejects or warns about the fields that have not been read. Call it before contacting another system.
     fn check_fields(&mut self) -> Result<(), AuthError>;

@@ -1,6 +1,6 @@
 //! What an auth method declares and implements.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::auth::{AuthMethod, ClusterSetting, GuardedBytes, SettingKind};
 use hyperion_vault_core::identity::{Alias, DirectoryId};
 use hyperion_vault_core::service_token::TokenGrant;
@@ -102,20 +102,23 @@ impl Declaration {
 }
 
 /// A type of auth method. One instance serves all of its mounts.
-#[async_trait]
 pub trait Method: Send + Sync + 'static {
     fn declaration(&self) -> &'static Declaration;
 
     /// Handles an authorized request. The host itself lists and deletes rows, and serves group and user mappings.
-    async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError>;
+    fn manage<'a>(&'a self, request: &'a mut Request<'_>) -> BoxFuture<'a, Result<Response, AuthError>>;
 
     /// Checks a credential of a kind that the routes declare.
-    async fn verify(&self, host: &dyn Host, credential: Credential<'_>) -> Result<Verified, AuthError>;
+    fn verify<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        credential: Credential<'a>,
+    ) -> BoxFuture<'a, Result<Verified, AuthError>>;
 
     /// Finds out whether this node can reach the mount's provider, without a client's credential. The host calls it after
     /// a failure. If it works then, the failure is listed until a login succeeds, and otherwise until it works.
-    async fn probe(&self, _: &dyn Host) -> Result<CallOutcome, AuthError> {
-        Ok(CallOutcome::Worked)
+    fn probe<'a>(&'a self, _: &'a dyn Host) -> BoxFuture<'a, Result<CallOutcome, AuthError>> {
+        Box::pin(async { Ok(CallOutcome::Worked) })
     }
 
     /// Whether a login can succeed while the provider is down.
@@ -124,31 +127,43 @@ pub trait Method: Send + Sync + 'static {
     }
 
     /// Refuses a renewal with [`AuthError::NotAdmitted`]. The host checks that the role still grants the same rights.
-    async fn check_renewal(
-        &self,
-        _: &dyn Host,
-        _role: &ClusterSetting,
-        _: &TokenGrant,
-        _: &PresentedCertificates,
-    ) -> Result<(), AuthError> {
-        Ok(())
+    fn check_renewal<'a>(
+        &'a self,
+        _: &'a dyn Host,
+        _role: &'a ClusterSetting,
+        _: &'a TokenGrant,
+        _: &'a PresentedCertificates,
+    ) -> BoxFuture<'a, Result<(), AuthError>> {
+        Box::pin(async { Ok(()) })
     }
 
     /// Returns what a login would give the same client now, if the method can find out without their credential. Refuses an
     /// account that is no longer usable with [`AuthError::NotAdmitted`].
-    async fn verify_again(&self, _: &dyn Host, _: Recheck<'_>) -> Result<Option<Verified>, AuthError> {
-        Ok(None)
+    fn verify_again<'a>(
+        &'a self,
+        _: &'a dyn Host,
+        _: Recheck<'a>,
+    ) -> BoxFuture<'a, Result<Option<Verified>, AuthError>> {
+        Box::pin(async { Ok(None) })
     }
 
     /// Returns what a login with this name would give if its account were usable, or `None` if the method finds none.
     /// Like [`Method::verify_again`], it can fail with [`UNREADABLE_ACCOUNT`](crate::UNREADABLE_ACCOUNT).
-    async fn look_up(&self, _: &dyn Host, _name: &str) -> Result<Option<Verified>, AuthError> {
-        Ok(None)
+    fn look_up<'a>(
+        &'a self,
+        _: &'a dyn Host,
+        _name: &'a str,
+    ) -> BoxFuture<'a, Result<Option<Verified>, AuthError>> {
+        Box::pin(async { Ok(None) })
     }
 
     /// Returns the possible usernames of the account that has this email address, if the method can search for it.
-    async fn usernames_for(&self, _: &dyn Host, _address: &str) -> Result<Vec<String>, AuthError> {
-        Ok(Vec::new())
+    fn usernames_for<'a>(
+        &'a self,
+        _: &'a dyn Host,
+        _address: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<String>, AuthError>> {
+        Box::pin(async { Ok(Vec::new()) })
     }
 
     /// Returns the directory that the accounts of new logins have, if the configuration alone determines it.
@@ -157,8 +172,12 @@ pub trait Method: Send + Sync + 'static {
     }
 
     /// Returns the URL to open in the browser. Required for [`Route::BEGIN_SIGN_ON`].
-    async fn begin_sign_on(&self, _: &dyn Host, _: SignOn<'_>) -> Result<String, AuthError> {
-        Err(AuthError::undeclared())
+    fn begin_sign_on<'a>(
+        &'a self,
+        _: &'a dyn Host,
+        _: SignOn<'a>,
+    ) -> BoxFuture<'a, Result<String, AuthError>> {
+        Box::pin(async { Err(AuthError::undeclared()) })
     }
 
     /// Returns the redirect URIs that a sign-in without a role may use. The web UI offers the mount if one is its own.
@@ -167,11 +186,14 @@ pub trait Method: Send + Sync + 'static {
     }
 
     /// Validates and hashes a new password. Required for a method that stores users.
-    async fn hash_password(
-        &self,
-        _: &dyn Host,
-        _password: Zeroizing<String>,
-    ) -> Result<GuardedBytes, AuthError> {
-        Err(AuthError::undeclared())
+    fn hash_password<'a>(
+        &'a self,
+        _: &'a dyn Host,
+        password: Zeroizing<String>,
+    ) -> BoxFuture<'a, Result<GuardedBytes, AuthError>> {
+        Box::pin(async move {
+            drop(password);
+            Err(AuthError::undeclared())
+        })
     }
 }

@@ -1,6 +1,6 @@
 //! Secret IDs, which the host stores and counts like tokens.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::auth::{AppRoleSecretId, AuthName, SecretIdGrant};
 use hyperion_vault_core::policy::call::SecretIdSelector;
 use hyperion_vault_core::service_token::Accessor;
@@ -29,25 +29,27 @@ pub struct IssuedSecretId {
 }
 
 /// The credentials of the role that a request addresses. The host authorizes each call.
-#[async_trait]
 pub trait SecretIds: Send {
     fn role_id(&self) -> Result<Option<AuthName>, AuthError>;
 
     /// Returns `None` if the role does not exist.
     fn list_secret_ids(&self) -> Result<Option<Vec<Accessor>>, AuthError>;
 
-    async fn find_secret_id(
-        &mut self,
-        selector: SecretIdSelector<'_>,
-    ) -> Result<Option<AppRoleSecretId>, AuthError>;
+    fn find_secret_id<'a>(
+        &'a mut self,
+        selector: SecretIdSelector<'a>,
+    ) -> BoxFuture<'a, Result<Option<AppRoleSecretId>, AuthError>>;
 
     /// Stores `custom`, or else a random value. Returns `None` if the role does not exist.
-    async fn issue_secret_id(
-        &mut self,
-        custom: Option<&str>,
+    fn issue_secret_id<'a>(
+        &'a mut self,
+        custom: Option<&'a str>,
         input: SecretIdInput,
-    ) -> Result<Option<IssuedSecretId>, AuthError>;
+    ) -> BoxFuture<'a, Result<Option<IssuedSecretId>, AuthError>>;
 
     /// Returns whether it existed.
-    async fn revoke_secret_id(&mut self, selector: SecretIdSelector<'_>) -> Result<bool, AuthError>;
+    fn revoke_secret_id<'a>(
+        &'a mut self,
+        selector: SecretIdSelector<'a>,
+    ) -> BoxFuture<'a, Result<bool, AuthError>>;
 }

@@ -21,7 +21,7 @@ mod user;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_aws::AwsApi;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_engine::{
@@ -65,7 +65,6 @@ impl<'a> Context<'a> {
     }
 }
 
-#[async_trait]
 impl Engine for Aws {
     fn kind(&self) -> &'static str {
         "aws"
@@ -99,16 +98,30 @@ impl Engine for Aws {
         Some(self)
     }
 
-    async fn handle(&self, host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
-        routes::dispatch(self.context(host), request).await
+    fn handle<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        request: &'a Request<'_>,
+    ) -> BoxFuture<'a, Result<Response, EngineError>> {
+        Box::pin(async move { routes::dispatch(self.context(host), request).await })
     }
 
-    async fn handle_deadline(&self, host: &dyn Host, _: &Table, _: &str) -> Result<(), EngineError> {
-        rotation::handle_deadline(self.context(host)).await
+    fn handle_deadline<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        _: &'a Table,
+        _: &'a str,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async move { rotation::handle_deadline(self.context(host)).await })
     }
 
-    async fn correct_deadline(&self, host: &dyn Host, _: &Table, _: &str) -> Result<(), EngineError> {
-        rotation::correct_deadline(host).await
+    fn correct_deadline<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        _: &'a Table,
+        _: &'a str,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(rotation::correct_deadline(host))
     }
 
     fn exposure(
@@ -133,14 +146,16 @@ impl Engine for Aws {
     }
 
     /// An IAM user has no expiry to extend, and the host renews no session.
-    async fn renew(&self, _: &dyn Host, _: &Lease) -> Result<(), EngineError> {
-        Ok(())
+    fn renew<'a>(&'a self, _: &'a dyn Host, _: &'a Lease) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async { Ok(()) })
     }
 
-    async fn revoke(&self, host: &dyn Host, lease: &Lease) -> Result<(), EngineError> {
-        match lease.decode()? {
-            Leased::Session { .. } => Ok(()),
-            Leased::User(user) => user::revoke(self.context(host), &user).await,
-        }
+    fn revoke<'a>(&'a self, host: &'a dyn Host, lease: &'a Lease) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async move {
+            match lease.decode()? {
+                Leased::Session { .. } => Ok(()),
+                Leased::User(user) => user::revoke(self.context(host), &user).await,
+            }
+        })
     }
 }

@@ -1,6 +1,6 @@
 //! Tells the host whether a mount reaches AWS, and whether its access key works.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_engine::{
     CallOutcome, CredentialTable, EngineError, Host, OutsideService, PAGE_ROWS_MAX, Replacement, Table,
@@ -18,7 +18,6 @@ const NEW_KEY: Replacement = Replacement {
     fields: "access_key=KEY_ID secret_key=-",
 };
 
-#[async_trait]
 impl OutsideService for Aws {
     fn connections(&self) -> &'static Table {
         &CONFIG
@@ -36,47 +35,55 @@ impl OutsideService for Aws {
         Ok(ROOT.to_owned())
     }
 
-    async fn probe(&self, host: &dyn Host, _: &str) -> Result<CallOutcome, EngineError> {
-        let config = config::load(host)?.value;
-        // `config/root` cannot be deleted, so this is how a connection is removed.
-        if config.key.is_none() && !config.settings.use_node_identity {
-            return Ok(CallOutcome::Worked);
-        }
-        let mut client = Client::for_probe(self.context(host), &config).await?;
-        if let Err(failure) = client.identity().await {
-            return Ok(failure.outcome());
-        }
-        if config.rotation.is_none() && !needs_iam(host)? {
-            return Ok(CallOutcome::Worked);
-        }
-        // The identity may lack the permission for this call, and a refusal also shows that IAM answers.
-        let outage =
-            client.run(Call::iam("ListAccessKeys")).await.err().filter(|failure| !failure.is_refusal());
-        Ok(outage.map_or(CallOutcome::Worked, |failure| failure.outcome()))
+    fn probe<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        _: &'a str,
+    ) -> BoxFuture<'a, Result<CallOutcome, EngineError>> {
+        Box::pin(async move {
+            let config = config::load(host)?.value;
+            // `config/root` cannot be deleted, so this is how a connection is removed.
+            if config.key.is_none() && !config.settings.use_node_identity {
+                return Ok(CallOutcome::Worked);
+            }
+            let mut client = Client::for_probe(self.context(host), &config).await?;
+            if let Err(failure) = client.identity().await {
+                return Ok(failure.outcome());
+            }
+            if config.rotation.is_none() && !needs_iam(host)? {
+                return Ok(CallOutcome::Worked);
+            }
+            // The identity may lack the permission for this call, and a refusal also shows that IAM answers.
+            let outage =
+                client.run(Call::iam("ListAccessKeys")).await.err().filter(|failure| !failure.is_refusal());
+            Ok(outage.map_or(CallOutcome::Worked, |failure| failure.outcome()))
+        })
     }
 
-    async fn try_credential(
-        &self,
-        host: &dyn Host,
-        _: &Table,
-        _: &str,
+    fn try_credential<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        _: &'a Table,
+        _: &'a str,
         since: Timestamp,
-    ) -> Result<Verdict, EngineError> {
-        let config = config::load(host)?.value;
-        if config.key.is_none() {
-            return Ok(Verdict::Works);
-        }
-        let mut client = Client::for_probe(self.context(host), &config).await?;
-        // A key that has just been created takes some seconds to spread through AWS.
-        let tried = if config.set_at() > since {
-            client.await_key().await
-        } else {
-            client.identity().await.map(drop)
-        };
-        Ok(match tried {
-            Ok(()) => Verdict::Works,
-            Err(failure) if failure.refuses_key() => Verdict::Rejected,
-            Err(failure) => Verdict::Unanswered(failure.to_error().to_string()),
+    ) -> BoxFuture<'a, Result<Verdict, EngineError>> {
+        Box::pin(async move {
+            let config = config::load(host)?.value;
+            if config.key.is_none() {
+                return Ok(Verdict::Works);
+            }
+            let mut client = Client::for_probe(self.context(host), &config).await?;
+            // A key that has just been created takes some seconds to spread through AWS.
+            let tried = if config.set_at() > since {
+                client.await_key().await
+            } else {
+                client.identity().await.map(drop)
+            };
+            Ok(match tried {
+                Ok(()) => Verdict::Works,
+                Err(failure) if failure.refuses_key() => Verdict::Rejected,
+                Err(failure) => Verdict::Unanswered(failure.to_error().to_string()),
+            })
         })
     }
 }

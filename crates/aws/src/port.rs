@@ -1,27 +1,34 @@
 //! The interface to STS and IAM.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 
 use crate::{CallError, CredentialError, Credentials, Region, Reply, Request, Service, Variant};
 
 /// The port through which the auth method and the secrets engine reach AWS.
-#[async_trait]
 pub trait AwsApi: Send + Sync + 'static {
     /// Waits for the first lookup of the endpoint's name, so that `send` need not.
-    async fn look_up_host(&self, _request: &Request) {}
+    fn look_up_host<'a>(&'a self, _request: &'a Request) -> BoxFuture<'a, ()> {
+        Box::pin(async {})
+    }
 
     /// Must follow no redirect, and limit the size of the response.
-    async fn send(&self, request: &Request) -> Result<Reply, CallError>;
+    fn send<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, Result<Reply, CallError>>;
 
     /// Returns the endpoint that the server's AWS configuration selects.
-    async fn endpoint(&self, service: Service, region: &Region) -> Result<String, CallError> {
-        let standard = service.endpoint(region.as_str(), Variant::default());
-        standard.map_err(|error| CallError::Unavailable(error.to_string()))
+    fn endpoint<'a>(
+        &'a self,
+        service: Service,
+        region: &'a Region,
+    ) -> BoxFuture<'a, Result<String, CallError>> {
+        Box::pin(async move {
+            let standard = service.endpoint(region.as_str(), Variant::default());
+            standard.map_err(|error| CallError::Unavailable(error.to_string()))
+        })
     }
 
     /// Returns the region of the server's AWS configuration.
-    async fn region(&self) -> Region {
-        Region::default()
+    fn region(&self) -> BoxFuture<'_, Region> {
+        Box::pin(async { Region::default() })
     }
 
     /// Says which setting to change, if the server's AWS configuration may have selected the wrong endpoint.
@@ -30,7 +37,7 @@ pub trait AwsApi: Send + Sync + 'static {
     }
 
     /// Returns the server's ambient credentials.
-    async fn own_credentials(&self) -> Result<Credentials, CredentialError>;
+    fn own_credentials(&self) -> BoxFuture<'_, Result<Credentials, CredentialError>>;
 
     /// Counts a login that failed because of the server's own credentials, for the operator's alert.
     fn count_refusal(&self) {}

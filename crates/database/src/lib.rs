@@ -23,7 +23,7 @@ mod username;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::target::DatabaseAccount;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_database_schema::{DESCRIPTION, ROUTES};
@@ -62,7 +62,6 @@ impl<'a> Context<'a> {
     }
 }
 
-#[async_trait]
 impl Engine for Database {
     fn kind(&self) -> &'static str {
         "database"
@@ -80,18 +79,29 @@ impl Engine for Database {
         store::TABLES
     }
 
-    async fn handle(&self, host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
-        routes::dispatch(self.context(host), request).await
+    fn handle<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        request: &'a Request<'_>,
+    ) -> BoxFuture<'a, Result<Response, EngineError>> {
+        Box::pin(async move { routes::dispatch(self.context(host), request).await })
     }
 
-    async fn handle_deadline(&self, host: &dyn Host, table: &Table, key: &str) -> Result<(), EngineError> {
-        if *table == store::CONNECTIONS {
-            connection::root::handle_deadline(self.context(host), key).await
-        } else if *table == store::STATIC_ROLES {
-            static_role::password::handle_deadline(self.context(host), key).await
-        } else {
-            Err(EngineError::Internal(format!("table {} has no deadlines", table.name)))
-        }
+    fn handle_deadline<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        table: &'a Table,
+        key: &'a str,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async move {
+            if *table == store::CONNECTIONS {
+                connection::root::handle_deadline(self.context(host), key).await
+            } else if *table == store::STATIC_ROLES {
+                static_role::password::handle_deadline(self.context(host), key).await
+            } else {
+                Err(EngineError::Internal(format!("table {} has no deadlines", table.name)))
+            }
+        })
     }
 
     fn postponing_tables(&self) -> &'static [Table] {
@@ -106,12 +116,19 @@ impl Engine for Database {
         }
     }
 
-    async fn correct_deadline(&self, host: &dyn Host, table: &Table, key: &str) -> Result<(), EngineError> {
-        if *table == store::CONNECTIONS {
-            rotation::correct_dates::<connection::Config>(host, key).await
-        } else {
-            rotation::correct_dates::<static_role::StaticRole>(host, key).await
-        }
+    fn correct_deadline<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        table: &'a Table,
+        key: &'a str,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async move {
+            if *table == store::CONNECTIONS {
+                rotation::correct_dates::<connection::Config>(host, key).await
+            } else {
+                rotation::correct_dates::<static_role::StaticRole>(host, key).await
+            }
+        })
     }
 
     fn exposure(
@@ -155,11 +172,11 @@ impl Engine for Database {
         dynamic::renewal_limits(host, lease).map(Some)
     }
 
-    async fn renew(&self, host: &dyn Host, lease: &Lease) -> Result<(), EngineError> {
-        dynamic::renew(self.context(host), lease).await
+    fn renew<'a>(&'a self, host: &'a dyn Host, lease: &'a Lease) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async move { dynamic::renew(self.context(host), lease).await })
     }
 
-    async fn revoke(&self, host: &dyn Host, lease: &Lease) -> Result<(), EngineError> {
-        dynamic::revoke(self.context(host), lease).await.map(drop)
+    fn revoke<'a>(&'a self, host: &'a dyn Host, lease: &'a Lease) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async move { dynamic::revoke(self.context(host), lease).await.map(drop) })
     }
 }

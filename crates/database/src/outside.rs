@@ -1,6 +1,6 @@
 //! Tells the host whether connections and stored passwords work.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_engine::{
@@ -19,7 +19,6 @@ const NEW_PASSWORD: Replacement = Replacement {
     fields: "password=-",
 };
 
-#[async_trait]
 impl OutsideService for Database {
     fn connections(&self) -> &'static Table {
         &CONNECTIONS
@@ -40,30 +39,42 @@ impl OutsideService for Database {
         if *table == CONNECTIONS { Ok(key.to_owned()) } else { password::connection_name(host, key) }
     }
 
-    async fn probe(&self, host: &dyn Host, name: &str) -> Result<CallOutcome, EngineError> {
-        let accounts = self.context(host).accounts()?;
-        let logins = connection::load(host, name)?.value.logins()?;
-        Ok(outcome(&logins.call(|login| accounts.verify_connection(login)).await))
+    fn probe<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<CallOutcome, EngineError>> {
+        Box::pin(async move {
+            let accounts = self.context(host).accounts()?;
+            let logins = connection::load(host, name)?.value.logins()?;
+            Ok(outcome(&logins.call(|login| accounts.verify_connection(login)).await))
+        })
     }
 
-    async fn password_logging(&self, host: &dyn Host, name: &str) -> Result<PasswordLogging, EngineError> {
-        connection::logging::check(self.context(host), name).await
+    fn password_logging<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<PasswordLogging, EngineError>> {
+        Box::pin(async move { connection::logging::check(self.context(host), name).await })
     }
 
-    async fn try_credential(
-        &self,
-        host: &dyn Host,
-        table: &Table,
-        key: &str,
+    fn try_credential<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        table: &'a Table,
+        key: &'a str,
         since: Timestamp,
-    ) -> Result<Verdict, EngineError> {
-        if *table == STATIC_ROLES {
-            return password::try_stored(self.context(host), key, since).await;
-        }
-        Ok(match self.probe(host, key).await? {
-            CallOutcome::Worked | CallOutcome::WorkedInPart => Verdict::Works,
-            CallOutcome::LoginRefused(_) => Verdict::Rejected,
-            CallOutcome::Unavailable(cause) | CallOutcome::Failed(cause) => Verdict::Unanswered(cause),
+    ) -> BoxFuture<'a, Result<Verdict, EngineError>> {
+        Box::pin(async move {
+            if *table == STATIC_ROLES {
+                return password::try_stored(self.context(host), key, since).await;
+            }
+            Ok(match self.probe(host, key).await? {
+                CallOutcome::Worked | CallOutcome::WorkedInPart => Verdict::Works,
+                CallOutcome::LoginRefused(_) => Verdict::Rejected,
+                CallOutcome::Unavailable(cause) | CallOutcome::Failed(cause) => Verdict::Unanswered(cause),
+            })
         })
     }
 }

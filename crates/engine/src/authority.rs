@@ -1,6 +1,6 @@
 //! What the host needs from an engine that issues certificates: for logins, offboarding, alerts and restores.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,6 @@ const EXPIRY_WARNING_MAX: Seconds = Seconds::new(30 * 86_400);
 /// Its keys, certificates and revocations belong in tables with [`OnRestore::Keep`](crate::OnRestore::Keep). A
 /// revocation needs a row of its own, because a restore adds missing rows but changes none. Its removing routes
 /// and background tasks may therefore add rows on a full disk, and must commit nothing when they are repeated.
-#[async_trait]
 pub trait Authority: Send + Sync {
     /// The issued certificates. Reports name one by the route that reads it.
     fn certificates(&self) -> &'static Resource;
@@ -29,7 +28,11 @@ pub trait Authority: Send + Sync {
     /// how many it revoked. The host calls this again after a conflict.
     ///
     /// The host may then delete their rows in [`Authority::certificates`], which must not end the revocations.
-    async fn revoke_certificates(&self, host: &dyn Host, keys: &[String]) -> Result<u64, EngineError>;
+    fn revoke_certificates<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        keys: &'a [String],
+    ) -> BoxFuture<'a, Result<u64, EngineError>>;
 
     /// The tables that a purge keeps until the time that [`Authority::prepare_purge`] returns. They must hold no secret.
     fn revocation_tables(&self) -> &'static [Table];
@@ -38,11 +41,11 @@ pub trait Authority: Send + Sync {
     ///
     /// The host calls this before a purge, and again on what is left. It must delete no key or certificate, because a
     /// restore may enable the mount meanwhile.
-    async fn prepare_purge(&self, host: &dyn Host) -> Result<Timestamp, EngineError>;
+    fn prepare_purge<'a>(&'a self, host: &'a dyn Host) -> BoxFuture<'a, Result<Timestamp, EngineError>>;
 
     /// Takes over what disabled and purged mounts have revoked under the CA keys of this one. The leader calls this
     /// after a restore and once a minute. An engine must do the same before it imports a key.
-    async fn adopt_revocations(&self, host: &dyn Host) -> Result<(), EngineError>;
+    fn adopt_revocations<'a>(&'a self, host: &'a dyn Host) -> BoxFuture<'a, Result<(), EngineError>>;
 
     /// Returns the paths with parameters that certificates refer to. Each node keeps their responses ready for a KMS
     /// outage, like those of the [kept](crate::Publication::Kept) routes without parameters.
@@ -51,34 +54,37 @@ pub trait Authority: Send + Sync {
     }
 
     /// Returns the issuers whose expiry would interrupt a service, even if they have already expired.
-    async fn issuers_in_use(&self, _: &dyn Host) -> Result<Vec<IssuerValidity>, EngineError> {
-        Ok(Vec::new())
+    fn issuers_in_use<'a>(
+        &'a self,
+        _: &'a dyn Host,
+    ) -> BoxFuture<'a, Result<Vec<IssuerValidity>, EngineError>> {
+        Box::pin(async { Ok(Vec::new()) })
     }
 
     /// Returns those of the X.509 certificates, in DER, that a mount has revoked or that depend on a revoked CA.
-    async fn revoked_among(
-        &self,
-        _: &dyn Mounts,
-        _certificates: &[&[u8]],
+    fn revoked_among<'a>(
+        &'a self,
+        _: &'a dyn Mounts,
+        _certificates: &'a [&[u8]],
         _now: Timestamp,
-    ) -> Result<Vec<Vec<u8>>, EngineError> {
-        Ok(Vec::new())
+    ) -> BoxFuture<'a, Result<Vec<Vec<u8>>, EngineError>> {
+        Box::pin(async { Ok(Vec::new()) })
     }
 
     /// Like [`Authority::revoked_among`], for the certificates of any CA that have this serial number.
-    async fn is_serial_revoked(
-        &self,
-        _: &dyn Mounts,
-        _serial: &[u8],
+    fn is_serial_revoked<'a>(
+        &'a self,
+        _: &'a dyn Mounts,
+        _serial: &'a [u8],
         _now: Timestamp,
-    ) -> Result<bool, EngineError> {
-        Ok(false)
+    ) -> BoxFuture<'a, Result<bool, EngineError>> {
+        Box::pin(async { Ok(false) })
     }
 
     /// Brings derived rows, such as a CRL, up to date with those that a restore added. The leader calls this within
     /// seconds, and again after an error or an election. [`Host::restored_at`] identifies the restore.
-    async fn handle_restore(&self, _: &dyn Host) -> Result<(), EngineError> {
-        Ok(())
+    fn handle_restore<'a>(&'a self, _: &'a dyn Host) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async { Ok(()) })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::mpsc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::identity::{IdentityId, ResolvedEntity};
 use hyperion_vault_core::policy::PasswordPolicy;
 use hyperion_vault_core::policy::{Placeholder, Principal};
@@ -28,7 +28,6 @@ pub struct MountInfo {
 /// The host of one mount, for one request or background task.
 ///
 /// Reads see a snapshot of the local state, which advances at each [`Host::commit`], [`Host::catch_up`] and [`Host::wait`].
-#[async_trait]
 pub trait Host: Send + Sync {
     fn mount(&self) -> &MountInfo;
 
@@ -72,13 +71,19 @@ pub trait Host: Send + Sync {
     }
 
     /// Names the item in the audit record, for a route whose path doesn't. Call this before the first commit.
-    async fn audit_name(&self, _name: &str) {}
+    fn audit_name<'a>(&'a self, _name: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(async {})
+    }
 
     /// Adds a new certificate to the audit record. Call this before the commit that stores it.
-    async fn audit_certificate(&self, _certificate: SignedCertificate) {}
+    fn audit_certificate(&self, _certificate: SignedCertificate) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
 
     /// Records that the response has a credential which works until `end`, whatever happens. Offboarding lists it until then.
-    async fn audit_expiry(&self, _end: Timestamp) {}
+    fn audit_expiry(&self, _end: Timestamp) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
 
     /// Declares that the response contains something that expires at `end`, such as a CRL. The earliest one counts.
     fn valid_until(&self, _end: Timestamp) {}
@@ -117,31 +122,38 @@ pub trait Host: Send + Sync {
     ) -> Result<Vec<String>, EngineError>;
 
     /// Audits and replicates a transaction. Returns the revision of the rows that it wrote.
-    async fn commit(&self, transaction: Transaction) -> Result<Revision, EngineError>;
+    fn commit(&self, transaction: Transaction) -> BoxFuture<'_, Result<Revision, EngineError>>;
 
     /// Waits until the snapshot includes every change acknowledged before the request began. Only the first call in a
     /// request waits. Without a leader, the snapshot stays as it is.
-    async fn catch_up(&self) -> Result<(), EngineError>;
+    fn catch_up(&self) -> BoxFuture<'_, Result<(), EngineError>>;
 
     /// Gives other work on any node a moment to finish, and advances the snapshot. Returns `false` at once in a
     /// background task, or if the request has no time left to wait. See [`Stored::load_when`](crate::Stored::load_when).
-    async fn wait(&self) -> Result<bool, EngineError> {
-        Ok(false)
+    fn wait(&self) -> BoxFuture<'_, Result<bool, EngineError>> {
+        Box::pin(async { Ok(false) })
     }
 
     /// Commits a pending lease together with `transaction`. The engine creates the credential only after this returns.
     ///
     /// If the handler then succeeds, the host confirms the lease and adds it to the response. If the handler or the
     /// node fails, the lease is revoked after [`LEASE_SETUP_MAX`](crate::LEASE_SETUP_MAX). A request can begin one lease.
-    async fn begin_lease(&self, lease: NewLease, transaction: Transaction) -> Result<Lease, EngineError>;
+    fn begin_lease(
+        &self,
+        lease: NewLease,
+        transaction: Transaction,
+    ) -> BoxFuture<'_, Result<Lease, EngineError>>;
 
     /// Keeps the request's lease from being confirmed. It is removed if the engine has revoked its credential, and
     /// otherwise stays pending until the host revokes it.
-    async fn discard_lease(&self, is_revoked: bool) -> Result<(), EngineError>;
+    fn discard_lease(&self, is_revoked: bool) -> BoxFuture<'_, Result<(), EngineError>>;
 
     /// Returns the secrets, and the items of other mounts, that depend on the password of `account`.
-    async fn other_account_uses(&self, _account: &DatabaseAccount) -> Result<Vec<AccountUse>, EngineError> {
-        Ok(Vec::new())
+    fn other_account_uses<'a>(
+        &'a self,
+        _account: &'a DatabaseAccount,
+    ) -> BoxFuture<'a, Result<Vec<AccountUse>, EngineError>> {
+        Box::pin(async { Ok(Vec::new()) })
     }
 
     /// Returns whether a lease of this mount refers to `resource`.
@@ -155,7 +167,7 @@ pub trait Host: Send + Sync {
     fn record_call(&self, _connection: &str, _role: Option<&str>, _: CallOutcome) {}
 
     /// Runs a job outside the threads that serve requests. The host limits how many run at once. See [`offload`].
-    async fn run_blocking(&self, job: Box<dyn FnOnce() + Send>) -> Result<(), EngineError>;
+    fn run_blocking(&self, job: Box<dyn FnOnce() + Send>) -> BoxFuture<'_, Result<(), EngineError>>;
 }
 
 /// Runs CPU-intensive work, such as RSA, without delaying other requests.

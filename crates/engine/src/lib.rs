@@ -30,7 +30,7 @@ mod storage;
 mod template;
 mod versioned;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::state::ENGINES_SINCE;
 use hyperion_vault_core::target::DatabaseAccount;
 use hyperion_vault_core::time::Timestamp;
@@ -61,7 +61,6 @@ pub use template::Template;
 pub use versioned::{Stored, Versioned};
 
 /// A type of secrets engine. One instance serves all of its mounts.
-#[async_trait]
 pub trait Engine: Send + Sync + 'static {
     /// The mount type in `sys/mounts`, such as `transit`. The type of a
     /// [`FixedMount`](hyperion_vault_core::mount::FixedMount) is served only there.
@@ -102,7 +101,11 @@ pub trait Engine: Send + Sync + 'static {
     ///
     /// If this returns [`EngineError::Conflict`] before it has committed anything, the host calls it again with newer
     /// state. A handler must therefore commit its intent before it changes an external system.
-    async fn handle(&self, host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError>;
+    fn handle<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        request: &'a Request<'_>,
+    ) -> BoxFuture<'a, Result<Response, EngineError>>;
 
     /// Tells offboarding what has become of the secret that an item had at `seen_at`. In doubt, it is current.
     fn exposure(
@@ -122,8 +125,13 @@ pub trait Engine: Send + Sync + 'static {
 
     /// Called on the leader once the deadline of a row has passed. The engine must move or remove the deadline. After
     /// an error, the host retries with backoff and reports the row as overdue.
-    async fn handle_deadline(&self, _: &dyn Host, table: &Table, _key: &str) -> Result<(), EngineError> {
-        Err(EngineError::Internal(format!("table {} has no deadlines", table.name)))
+    fn handle_deadline<'a>(
+        &'a self,
+        _: &'a dyn Host,
+        table: &'a Table,
+        _key: &'a str,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async move { Err(EngineError::Internal(format!("table {} has no deadlines", table.name))) })
     }
 
     /// The tables in which the engine may move a deadline although its work has not succeeded, to schedule a retry.
@@ -143,8 +151,13 @@ pub trait Engine: Send + Sync + 'static {
 
     /// Called on the leader for each row with a deadline, after the clocks or cluster time went back. The engine must
     /// bring forward what it scheduled from a date that is now in the future. Calls may be repeated.
-    async fn correct_deadline(&self, _: &dyn Host, _: &Table, _key: &str) -> Result<(), EngineError> {
-        Ok(())
+    fn correct_deadline<'a>(
+        &'a self,
+        _: &'a dyn Host,
+        _: &'a Table,
+        _key: &'a str,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async { Ok(()) })
     }
 
     /// Called about once a second on every node. An engine that caches secrets must drop those that it has not used
@@ -189,13 +202,15 @@ pub trait Engine: Send + Sync + 'static {
     }
 
     /// Extends a credential to `lease.expires_at`. The host commits the new expiry if this succeeds.
-    async fn renew(&self, _: &dyn Host, _lease: &Lease) -> Result<(), EngineError> {
-        Err(EngineError::invalid("lease is not renewable"))
+    fn renew<'a>(&'a self, _: &'a dyn Host, _lease: &'a Lease) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async { Err(EngineError::invalid("lease is not renewable")) })
     }
 
     /// Invalidates a credential. The host retries until this succeeds, so it must also succeed if the credential was
     /// never created or is already gone.
-    async fn revoke(&self, _: &dyn Host, _lease: &Lease) -> Result<(), EngineError> {
-        Err(EngineError::Internal(format!("the {} engine issues no leases", self.kind())))
+    fn revoke<'a>(&'a self, _: &'a dyn Host, _lease: &'a Lease) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(
+            async move { Err(EngineError::Internal(format!("the {} engine issues no leases", self.kind()))) },
+        )
     }
 }

@@ -5,7 +5,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::identity::{IdentityId, ResolvedEntity};
 use hyperion_vault_core::policy::Placeholder;
 use hyperion_vault_core::ports::Entropy;
@@ -207,7 +207,6 @@ pub fn check_declared(route: &Route, fields: &Fields<'_>) -> Result<(), EngineEr
     Err(EngineError::Internal(format!("{} reads the undeclared fields {read:?}", route.action)))
 }
 
-#[async_trait]
 impl Host for MemoryHost {
     fn mount(&self) -> &MountInfo {
         &self.mount
@@ -269,60 +268,75 @@ impl Host for MemoryHost {
         Ok(keys.take(limit.min(PAGE_ROWS_MAX)).cloned().collect())
     }
 
-    async fn commit(&self, transaction: Transaction) -> Result<Revision, EngineError> {
-        transaction.check_limits()?;
-        let mut state = self.state.lock();
-        let is_changed = transaction.steps.iter().any(|step| {
-            state.rows.get(&(step.table.id, step.key.clone())).map(|row| row.revision) != step.expected
-        });
-        if is_changed || state.leases.iter().any(|lease| transaction.unleased.contains(&lease.resource)) {
-            return Err(EngineError::Conflict);
-        }
-        state.revision += 1;
-        let revision = Revision(state.revision);
-        for step in transaction.steps {
-            let key = (step.table.id, step.key);
-            match step.change {
-                Change::None => None,
-                Change::Put { value, deadline } => state.rows.insert(key, Row { revision, value, deadline }),
-                Change::Delete => state.rows.remove(&key),
+    fn commit(&self, transaction: Transaction) -> BoxFuture<'_, Result<Revision, EngineError>> {
+        Box::pin(async move {
+            transaction.check_limits()?;
+            let mut state = self.state.lock();
+            let is_changed = transaction.steps.iter().any(|step| {
+                state.rows.get(&(step.table.id, step.key.clone())).map(|row| row.revision) != step.expected
+            });
+            if is_changed || state.leases.iter().any(|lease| transaction.unleased.contains(&lease.resource)) {
+                return Err(EngineError::Conflict);
+            }
+            state.revision += 1;
+            let revision = Revision(state.revision);
+            for step in transaction.steps {
+                let key = (step.table.id, step.key);
+                match step.change {
+                    Change::None => None,
+                    Change::Put { value, deadline } => {
+                        state.rows.insert(key, Row { revision, value, deadline })
+                    }
+                    Change::Delete => state.rows.remove(&key),
+                };
+            }
+            Ok(revision)
+        })
+    }
+
+    fn catch_up(&self) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    fn wait(&self) -> BoxFuture<'_, Result<bool, EngineError>> {
+        Box::pin(async move {
+            if self.state.lock().wait != Wait::Allowed {
+                return Ok(false);
+            }
+            self.state.lock().wait = Wait::Begun;
+            // No waker is needed, because `during_wait` polls the request again.
+            poll_fn(|_| if self.state.lock().wait == Wait::Begun { Poll::Pending } else { Poll::Ready(()) })
+                .await;
+            Ok(true)
+        })
+    }
+
+    fn begin_lease(
+        &self,
+        lease: NewLease,
+        transaction: Transaction,
+    ) -> BoxFuture<'_, Result<Lease, EngineError>> {
+        Box::pin(async move {
+            let Revision(number) = self.commit(transaction).await?;
+            let expires_at =
+                self.now().plus(if lease.ttl == Seconds::ZERO { DEFAULT_TTL } else { lease.ttl });
+            let lease = Lease {
+                id: format!("test/{number}"),
+                resource: lease.resource,
+                expires_at,
+                has_run_out: false,
+                data: lease.data,
             };
-        }
-        Ok(revision)
+            self.state.lock().leases.push(lease.clone());
+            Ok(lease)
+        })
     }
 
-    async fn catch_up(&self) -> Result<(), EngineError> {
-        Ok(())
-    }
-
-    async fn wait(&self) -> Result<bool, EngineError> {
-        if self.state.lock().wait != Wait::Allowed {
-            return Ok(false);
-        }
-        self.state.lock().wait = Wait::Begun;
-        // No waker is needed, because `during_wait` polls the request again.
-        poll_fn(|_| if self.state.lock().wait == Wait::Begun { Poll::Pending } else { Poll::Ready(()) })
-            .await;
-        Ok(true)
-    }
-
-    async fn begin_lease(&self, lease: NewLease, transaction: Transaction) -> Result<Lease, EngineError> {
-        let Revision(number) = self.commit(transaction).await?;
-        let expires_at = self.now().plus(if lease.ttl == Seconds::ZERO { DEFAULT_TTL } else { lease.ttl });
-        let lease = Lease {
-            id: format!("test/{number}"),
-            resource: lease.resource,
-            expires_at,
-            has_run_out: false,
-            data: lease.data,
-        };
-        self.state.lock().leases.push(lease.clone());
-        Ok(lease)
-    }
-
-    async fn discard_lease(&self, is_revoked: bool) -> Result<(), EngineError> {
-        self.state.lock().leases.pop_if(|_| is_revoked);
-        Ok(())
+    fn discard_lease(&self, is_revoked: bool) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(async move {
+            self.state.lock().leases.pop_if(|_| is_revoked);
+            Ok(())
+        })
     }
 
     fn is_leased(&self, resource: &str) -> Result<bool, EngineError> {
@@ -337,13 +351,14 @@ impl Host for MemoryHost {
         }
     }
 
-    async fn run_blocking(&self, job: Box<dyn FnOnce() + Send>) -> Result<(), EngineError> {
-        job();
-        Ok(())
+    fn run_blocking(&self, job: Box<dyn FnOnce() + Send>) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(async move {
+            job();
+            Ok(())
+        })
     }
 }
 
-#[async_trait]
 impl Mounts for MemoryHost {
     fn with_row(&self, table: &Table, key: &str) -> Result<Vec<FoundRow>, EngineError> {
         let mounts = self.mounts.lock();
@@ -376,12 +391,15 @@ impl Mounts for MemoryHost {
         self.restored_at()
     }
 
-    async fn open<'a>(&'a self, mount: &[u8; 16]) -> Result<Box<dyn Host + 'a>, EngineError> {
-        Ok(Box::new(MemoryHost {
-            mount: MountInfo { id: *mount, path: self.mount.path.clone() },
-            entropy: Arc::clone(&self.entropy),
-            state: self.mounts.lock().get(mount).cloned().ok_or(EngineError::NotFound)?,
-            mounts: Arc::clone(&self.mounts),
-        }))
+    fn open<'a>(&'a self, mount: &'a [u8; 16]) -> BoxFuture<'a, Result<Box<dyn Host + 'a>, EngineError>> {
+        Box::pin(async move {
+            let host = MemoryHost {
+                mount: MountInfo { id: *mount, path: self.mount.path.clone() },
+                entropy: Arc::clone(&self.entropy),
+                state: self.mounts.lock().get(mount).cloned().ok_or(EngineError::NotFound)?,
+                mounts: Arc::clone(&self.mounts),
+            };
+            Ok(Box::new(host) as Box<dyn Host + 'a>)
+        })
     }
 }

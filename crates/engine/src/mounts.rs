@@ -1,6 +1,6 @@
 //! Lets an engine read its other mounts, because a chain of certificate authorities can span several.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::time::Timestamp;
 
 use crate::{EngineError, Host, REVOCATION_BATCH_MAX, Revision, Row, Table, Transaction};
@@ -9,7 +9,6 @@ use crate::{EngineError, Host, REVOCATION_BATCH_MAX, Revision, Row, Table, Trans
 ///
 /// The caller of a request has no rights in other mounts, so a response may contain only what they publish. Their admins
 /// may be strangers, so an engine must know why it can believe a row.
-#[async_trait]
 pub trait Mounts: Send + Sync {
     /// Returns the mounts that have a row. The row is not authenticated, and no [kept](crate::Publication::Kept)
     /// response depends on it.
@@ -28,14 +27,14 @@ pub trait Mounts: Send + Sync {
     fn last_restore(&self) -> Result<Option<Timestamp>, EngineError>;
 
     /// Returns a host for reading a mount. It has no caller.
-    async fn open<'a>(&'a self, mount: &[u8; 16]) -> Result<Box<dyn Host + 'a>, EngineError>;
+    fn open<'a>(&'a self, mount: &'a [u8; 16]) -> BoxFuture<'a, Result<Box<dyn Host + 'a>, EngineError>>;
 
     /// Like [`Mounts::open`], but returns `None` if the KMS answers and cannot unwrap the mount's key.
-    async fn open_unless_lost<'a>(
+    fn open_unless_lost<'a>(
         &'a self,
-        mount: &[u8; 16],
-    ) -> Result<Option<Box<dyn Host + 'a>>, EngineError> {
-        self.open(mount).await.map(Some)
+        mount: &'a [u8; 16],
+    ) -> BoxFuture<'a, Result<Option<Box<dyn Host + 'a>>, EngineError>> {
+        Box::pin(async move { self.open(mount).await.map(Some) })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::time::Timestamp;
 
 use crate::error::EngineError;
@@ -90,7 +90,6 @@ pub struct Replacement {
 ///
 /// Each table needs a route that reads an item and ends with its key. No method may change anything, or call
 /// [`Host::record_call`].
-#[async_trait]
 pub trait OutsideService: Send + Sync {
     fn connections(&self) -> &'static Table;
 
@@ -103,23 +102,27 @@ pub trait OutsideService: Send + Sync {
     fn connection_of(&self, host: &dyn Host, table: &Table, key: &str) -> Result<String, EngineError>;
 
     /// Finds out whether this node can reach the service and log in.
-    async fn probe(&self, host: &dyn Host, connection: &str) -> Result<CallOutcome, EngineError>;
+    fn probe<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        connection: &'a str,
+    ) -> BoxFuture<'a, Result<CallOutcome, EngineError>>;
 
     /// Asked only of engines that [use accounts](crate::Engine::uses_accounts).
-    async fn password_logging(
-        &self,
-        _: &dyn Host,
-        _connection: &str,
-    ) -> Result<PasswordLogging, EngineError> {
-        Ok(PasswordLogging::Impossible)
+    fn password_logging<'a>(
+        &'a self,
+        _: &'a dyn Host,
+        _connection: &'a str,
+    ) -> BoxFuture<'a, Result<PasswordLogging, EngineError>> {
+        Box::pin(async { Ok(PasswordLogging::Impossible) })
     }
 
     /// A credential that the engine has rotated after `since` may count as working without a call.
-    async fn try_credential(
-        &self,
-        host: &dyn Host,
-        table: &Table,
-        key: &str,
+    fn try_credential<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        table: &'a Table,
+        key: &'a str,
         since: Timestamp,
-    ) -> Result<Verdict, EngineError>;
+    ) -> BoxFuture<'a, Result<Verdict, EngineError>>;
 }

@@ -15,7 +15,7 @@ mod routes;
 mod template;
 mod token;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::mount::FixedMount;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_engine::{
@@ -40,7 +40,6 @@ pub struct IdentityTokens {
     pub requires_tls_1_3: bool,
 }
 
-#[async_trait]
 impl Engine for IdentityTokens {
     fn kind(&self) -> &'static str {
         FixedMount::IDENTITY_TOKENS.kind
@@ -81,26 +80,44 @@ impl Engine for IdentityTokens {
         false
     }
 
-    async fn handle(&self, host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
-        routes::dispatch(self, host, request).await
+    fn handle<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        request: &'a Request<'_>,
+    ) -> BoxFuture<'a, Result<Response, EngineError>> {
+        Box::pin(routes::dispatch(self, host, request))
     }
 
     fn deadline_clock(&self, table: &Table) -> DeadlineClock {
         if *table == key::KEYS { DeadlineClock::Present } else { DeadlineClock::Settled }
     }
 
-    async fn handle_deadline(&self, host: &dyn Host, table: &Table, name: &str) -> Result<(), EngineError> {
-        if *table == key::KEYS {
-            return keys::rotate_on_schedule(host, name).await;
-        }
-        // Every other deadline is the expiry of its row.
-        let Some(own) = self.tables().iter().find(|own| *own == table) else { return Ok(()) };
-        let Some(row) = host.get(own, name)? else { return Ok(()) };
-        host.commit(Transaction::default().delete(own, name, row.revision)).await.map(drop)
+    fn handle_deadline<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        table: &'a Table,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async move {
+            if *table == key::KEYS {
+                return keys::rotate_on_schedule(host, name).await;
+            }
+            // Every other deadline is the expiry of its row.
+            let Some(own) = self.tables().iter().find(|own| *own == table) else { return Ok(()) };
+            let Some(row) = host.get(own, name)? else { return Ok(()) };
+            host.commit(Transaction::default().delete(own, name, row.revision)).await.map(drop)
+        })
     }
 
-    async fn correct_deadline(&self, host: &dyn Host, table: &Table, name: &str) -> Result<(), EngineError> {
-        if *table == key::KEYS { keys::correct_schedule(host, name).await } else { Ok(()) }
+    fn correct_deadline<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        table: &'a Table,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async move {
+            if *table == key::KEYS { keys::correct_schedule(host, name).await } else { Ok(()) }
+        })
     }
 }
 

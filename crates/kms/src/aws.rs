@@ -11,10 +11,10 @@ mod setup;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use async_trait::async_trait;
 use aws_sdk_kms::Config;
 use aws_sdk_kms::primitives::{Blob, DateTime};
 use aws_sdk_kms::types::DataKeySpec;
+use futures::future::BoxFuture;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::{DataKey, EncryptionContext};
 use tokio::sync::OnceCell;
@@ -125,88 +125,98 @@ async fn newest_rotation(
     Ok(newest)
 }
 
-#[async_trait]
 impl KeyProvider for AwsProvider {
-    async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        self.generate_data_key_under(&self.key_id, context).await
+    fn generate_data_key<'a>(
+        &'a self,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        self.generate_data_key_under(&self.key_id, context)
     }
 
-    async fn unwrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<DataKey, KmsError> {
-        Ok(self.decrypt(wrapped, context).await?.0)
+    fn unwrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
+        Box::pin(async move { Ok(self.decrypt(wrapped, context).await?.0) })
     }
 
-    async fn key_material(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<Option<String>, KmsError> {
-        Ok(self.decrypt(wrapped, context).await?.1)
+    fn key_material<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<Option<String>, KmsError>> {
+        Box::pin(async move { Ok(self.decrypt(wrapped, context).await?.1) })
     }
 
     /// The permission for this is optional, so its refusal must not count as a failure of the KMS.
-    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
-        // `GetKeyRotationStatus` does not accept aliases.
-        let key_arn = self.generate_data_key(&EncryptionContext::for_probe()).await?.wrapped.key_id;
-        let regions = self.regions().await?;
-        let call = |RegionalKey { client, key_id, .. }: RegionalKey| async move {
-            let response = client.get_key_rotation_status().key_id(&key_id).send().await;
-            match response.map_err(|error| failure(&error, ROTATION_STATUS_PERMISSION, &key_id)) {
-                Err(KmsError::Misconfigured { .. }) => Ok(None),
-                status => Ok(Some(status?.on_demand_rotation_start_date.is_some())),
-            }
-        };
-        regions.call_with_failover(&key_arn, regions.candidates(&key_arn), call).await
+    fn is_rotating(&self) -> BoxFuture<'_, Result<Option<bool>, KmsError>> {
+        Box::pin(async move {
+            // `GetKeyRotationStatus` does not accept aliases.
+            let key_arn = self.generate_data_key(&EncryptionContext::for_probe()).await?.wrapped.key_id;
+            let regions = self.regions().await?;
+            let call = |RegionalKey { client, key_id, .. }: RegionalKey| async move {
+                let response = client.get_key_rotation_status().key_id(&key_id).send().await;
+                match response.map_err(|error| failure(&error, ROTATION_STATUS_PERMISSION, &key_id)) {
+                    Err(KmsError::Misconfigured { .. }) => Ok(None),
+                    status => Ok(Some(status?.on_demand_rotation_start_date.is_some())),
+                }
+            };
+            regions.call_with_failover(&key_arn, regions.candidates(&key_arn), call).await
+        })
     }
 
-    async fn rewrap_data_key(
-        &self,
-        from: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        let regions = self.regions().await?;
-        let source_in = |region: &str| key_id_in_region(region, &from.key_id, regions.home());
-        let mut candidates = regions.candidates(&self.key_id);
-        candidates.retain(|region| source_in(region).is_some());
-        if candidates.is_empty() {
-            return Err(cross_region_error(&from.key_id, &self.key_id, regions.home()));
-        }
-        let call = |RegionalKey { client, key_id, region }: RegionalKey| async move {
-            let source = source_in(&region).unwrap_or_default();
-            let request = client.re_encrypt().ciphertext_blob(Blob::new(from.bytes.as_slice()));
-            let request = request.source_key_id(&source).set_source_encryption_context(Some(pairs(context)));
-            let request =
-                request.destination_key_id(&key_id).set_destination_encryption_context(Some(pairs(context)));
-            let from_to = format!("{source} to {key_id}");
-            request.send().await.map_err(|error| failure(&error, permission(Operation::Rewrap), &from_to))
-        };
-        let response = regions.call_with_failover(&self.key_id, candidates, call).await?;
-        self.wrapped(response.key_id, response.ciphertext_blob)
+    fn rewrap_data_key<'a>(
+        &'a self,
+        from: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        Box::pin(async move {
+            let regions = self.regions().await?;
+            let source_in = |region: &str| key_id_in_region(region, &from.key_id, regions.home());
+            let mut candidates = regions.candidates(&self.key_id);
+            candidates.retain(|region| source_in(region).is_some());
+            if candidates.is_empty() {
+                return Err(cross_region_error(&from.key_id, &self.key_id, regions.home()));
+            }
+            let call = |RegionalKey { client, key_id, region }: RegionalKey| async move {
+                let source = source_in(&region).unwrap_or_default();
+                let request = client.re_encrypt().ciphertext_blob(Blob::new(from.bytes.as_slice()));
+                let request =
+                    request.source_key_id(&source).set_source_encryption_context(Some(pairs(context)));
+                let request = request
+                    .destination_key_id(&key_id)
+                    .set_destination_encryption_context(Some(pairs(context)));
+                let from_to = format!("{source} to {key_id}");
+                request.send().await.map_err(|error| failure(&error, permission(Operation::Rewrap), &from_to))
+            };
+            let response = regions.call_with_failover(&self.key_id, candidates, call).await?;
+            self.wrapped(response.key_id, response.ciphertext_blob)
+        })
     }
 
     /// Resolves the key's ARN by generating a throwaway data key, which follows aliases and needs no extra permission.
     /// AWS does not expose the rotation history of keys in other accounts.
-    async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        let key_id = self.generate_data_key(&EncryptionContext::for_probe()).await?.wrapped.key_id;
-        let rotated_at = match self.fetch_newest_rotation(&key_id).await {
-            Err(error @ KmsError::Misconfigured { .. }) => {
-                if !self.rotation_warning_logged.swap(true, Ordering::Relaxed) {
-                    tracing::warn!(
-                        "cannot list master key rotations, so they will not trigger rewrapping: {error}"
-                    );
+    fn current_key(&self) -> BoxFuture<'_, Result<CurrentKey, KmsError>> {
+        Box::pin(async move {
+            let key_id = self.generate_data_key(&EncryptionContext::for_probe()).await?.wrapped.key_id;
+            let rotated_at = match self.fetch_newest_rotation(&key_id).await {
+                Err(error @ KmsError::Misconfigured { .. }) => {
+                    if !self.rotation_warning_logged.swap(true, Ordering::Relaxed) {
+                        tracing::warn!(
+                            "cannot list master key rotations, so they will not trigger rewrapping: {error}"
+                        );
+                    }
+                    Err(error)
                 }
-                Err(error)
-            }
-            newest => Ok(newest?),
-        };
-        Ok(CurrentKey { key_id, rotated_at })
+                newest => Ok(newest?),
+            };
+            Ok(CurrentKey { key_id, rotated_at })
+        })
     }
 
-    async fn health(&self) -> Result<(), KmsError> {
-        self.generate_data_key(&EncryptionContext::for_probe()).await.map(|_| ())
+    fn health(&self) -> BoxFuture<'_, Result<(), KmsError>> {
+        Box::pin(async move { self.generate_data_key(&EncryptionContext::for_probe()).await.map(|_| ()) })
     }
 
     /// Each region counts as a separate service.
@@ -221,43 +231,46 @@ impl KeyProvider for AwsProvider {
     }
 }
 
-#[async_trait]
 impl Backend for AwsProvider {
     fn kind(&self) -> ProviderKind {
         ProviderKind::Aws
     }
 
-    async fn wrap_data_key(
-        &self,
-        key: &DataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        let regions = self.regions().await?;
-        let call = |RegionalKey { client, key_id, .. }: RegionalKey| async move {
-            let request = client.encrypt().key_id(&key_id).plaintext(Blob::new(key.expose().as_slice()));
-            let response = request.set_encryption_context(Some(pairs(context))).send().await;
-            response.map_err(|error| failure(&error, permission(Operation::Wrap), &key_id))
-        };
-        let response =
-            regions.call_with_failover(&self.key_id, regions.candidates(&self.key_id), call).await?;
-        self.wrapped(response.key_id, response.ciphertext_blob)
+    fn wrap_data_key<'a>(
+        &'a self,
+        key: &'a DataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        Box::pin(async move {
+            let regions = self.regions().await?;
+            let call = |RegionalKey { client, key_id, .. }: RegionalKey| async move {
+                let request = client.encrypt().key_id(&key_id).plaintext(Blob::new(key.expose().as_slice()));
+                let response = request.set_encryption_context(Some(pairs(context))).send().await;
+                response.map_err(|error| failure(&error, permission(Operation::Wrap), &key_id))
+            };
+            let response =
+                regions.call_with_failover(&self.key_id, regions.candidates(&self.key_id), call).await?;
+            self.wrapped(response.key_id, response.ciphertext_blob)
+        })
     }
 
-    async fn generate_data_key_under(
-        &self,
-        key_id: &str,
-        context: &EncryptionContext,
-    ) -> Result<GeneratedDataKey, KmsError> {
-        let regions = self.regions().await?;
-        let call = |RegionalKey { client, key_id, .. }: RegionalKey| async move {
-            let request = client.generate_data_key().key_id(&key_id).key_spec(DataKeySpec::Aes256);
-            let response = request.set_encryption_context(Some(pairs(context))).send().await;
-            response.map_err(|error| failure(&error, permission(Operation::Generate), &key_id))
-        };
-        let response = regions.call_with_failover(key_id, regions.candidates(key_id), call).await?;
-        Ok(GeneratedDataKey {
-            plaintext: data_key(response.plaintext)?,
-            wrapped: self.wrapped(response.key_id, response.ciphertext_blob)?,
+    fn generate_data_key_under<'a>(
+        &'a self,
+        key_id: &'a str,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        Box::pin(async move {
+            let regions = self.regions().await?;
+            let call = |RegionalKey { client, key_id, .. }: RegionalKey| async move {
+                let request = client.generate_data_key().key_id(&key_id).key_spec(DataKeySpec::Aes256);
+                let response = request.set_encryption_context(Some(pairs(context))).send().await;
+                response.map_err(|error| failure(&error, permission(Operation::Generate), &key_id))
+            };
+            let response = regions.call_with_failover(key_id, regions.candidates(key_id), call).await?;
+            Ok(GeneratedDataKey {
+                plaintext: data_key(response.plaintext)?,
+                wrapped: self.wrapped(response.key_id, response.ciphertext_blob)?,
+            })
         })
     }
 
@@ -269,10 +282,12 @@ impl Backend for AwsProvider {
         ProviderKind::of(key_id) == self.kind()
     }
 
-    async fn renew_credentials(&self) {}
+    fn renew_credentials(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
 
-    async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
-        Ok(None)
+    fn cluster_id(&self) -> BoxFuture<'_, Result<Option<String>, KmsError>> {
+        Box::pin(async { Ok(None) })
     }
 }
 

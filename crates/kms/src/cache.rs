@@ -26,7 +26,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures::future::{BoxFuture, join3};
 use futures::{FutureExt, StreamExt, stream};
 use hyperion_vault_core::limits::PERIOD_MAX;
@@ -221,68 +220,74 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
     }
 }
 
-#[async_trait]
 impl<P: KeyProvider> KeyProvider for CachingKeyProvider<P> {
-    async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        let result = self.provider.generate_data_key(context).await;
-        self.store.lock().contact.record(None, result.as_ref().err());
-        result
+    fn generate_data_key<'a>(
+        &'a self,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        Box::pin(async move {
+            let result = self.provider.generate_data_key(context).await;
+            self.store.lock().contact.record(None, result.as_ref().err());
+            result
+        })
     }
 
-    async fn unwrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<DataKey, KmsError> {
-        if !self.is_enabled {
-            self.misses.fetch_add(1, Ordering::Relaxed);
-            self.provider_calls.fetch_add(1, Ordering::Relaxed);
-            return self.provider.unwrap_data_key(wrapped, context).await;
-        }
-        let fingerprint = self.fingerprint(wrapped, context);
-        if let Some(key) = self.hit(fingerprint, wrapped, context) {
-            self.hits.fetch_add(1, Ordering::Relaxed);
-            return Ok(key);
-        }
-        self.misses.fetch_add(1, Ordering::Relaxed);
-        match self.load(fingerprint, wrapped, context).await {
-            Err(error @ KmsError::Unavailable { .. }) => {
-                self.store.lock().fallback(&fingerprint).ok_or(error)
+    fn unwrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
+        Box::pin(async move {
+            if !self.is_enabled {
+                self.misses.fetch_add(1, Ordering::Relaxed);
+                self.provider_calls.fetch_add(1, Ordering::Relaxed);
+                return self.provider.unwrap_data_key(wrapped, context).await;
             }
-            result => result,
-        }
+            let fingerprint = self.fingerprint(wrapped, context);
+            if let Some(key) = self.hit(fingerprint, wrapped, context) {
+                self.hits.fetch_add(1, Ordering::Relaxed);
+                return Ok(key);
+            }
+            self.misses.fetch_add(1, Ordering::Relaxed);
+            match self.load(fingerprint, wrapped, context).await {
+                Err(error @ KmsError::Unavailable { .. }) => {
+                    self.store.lock().fallback(&fingerprint).ok_or(error)
+                }
+                result => result,
+            }
+        })
     }
 
-    async fn rewrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        self.provider.rewrap_data_key(wrapped, context).await
+    fn rewrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        self.provider.rewrap_data_key(wrapped, context)
     }
 
-    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
-        self.provider.is_rotating().await
+    fn is_rotating(&self) -> BoxFuture<'_, Result<Option<bool>, KmsError>> {
+        self.provider.is_rotating()
     }
 
-    async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        self.provider.current_key().await
+    fn current_key(&self) -> BoxFuture<'_, Result<CurrentKey, KmsError>> {
+        self.provider.current_key()
     }
 
-    async fn health(&self) -> Result<(), KmsError> {
-        self.provider.health().await
+    fn health(&self) -> BoxFuture<'_, Result<(), KmsError>> {
+        self.provider.health()
     }
 
     fn is_reachable(&self) -> bool {
         self.provider.is_reachable()
     }
 
-    async fn key_material(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<Option<String>, KmsError> {
-        self.provider.key_material(wrapped, context).await
+    fn key_material<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<Option<String>, KmsError>> {
+        self.provider.key_material(wrapped, context)
     }
 
     fn other_service_for(&self, key_id: &str) -> Option<String> {

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use base64::Engine as _;
 use base64::alphabet::{STANDARD, URL_SAFE};
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use futures::future::BoxFuture;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_crypto::{DataKey, EncryptionContext, KEY_BYTES, MasterKey, NONCE_BYTES, unwrap, wrap};
 use zeroize::Zeroizing;
@@ -70,56 +70,62 @@ impl LocalProvider {
     }
 }
 
-#[async_trait]
 impl KeyProvider for LocalProvider {
-    async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        GeneratedDataKey::wrapped_by(self, &*self.entropy, context).await
+    fn generate_data_key<'a>(
+        &'a self,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        Box::pin(async move { GeneratedDataKey::wrapped_by(self, &*self.entropy, context).await })
     }
 
-    async fn unwrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<DataKey, KmsError> {
-        let key_id = &wrapped.key_id;
-        if !self.handles(key_id) {
-            let detail = format!(
-                "data key was wrapped under {key_id}, but the master key is {}; {}",
-                self.key_id(),
-                ProviderKind::of(key_id).setup_advice()
-            );
-            return Err(KmsError::Misconfigured { detail });
-        }
-        unwrap(&self.master_key, &wrapped.bytes, context)
-            .map_err(|error| KmsError::Tampered { detail: format!("{error} (key {key_id})") })
+    fn unwrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
+        Box::pin(async move {
+            let key_id = &wrapped.key_id;
+            if !self.handles(key_id) {
+                let detail = format!(
+                    "data key was wrapped under {key_id}, but the master key is {}; {}",
+                    self.key_id(),
+                    ProviderKind::of(key_id).setup_advice()
+                );
+                return Err(KmsError::Misconfigured { detail });
+            }
+            unwrap(&self.master_key, &wrapped.bytes, context)
+                .map_err(|error| KmsError::Tampered { detail: format!("{error} (key {key_id})") })
+        })
     }
 
-    async fn rewrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        self.wrap_data_key(&self.unwrap_data_key(wrapped, context).await?, context).await
+    fn rewrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        Box::pin(
+            async move { self.wrap_data_key(&self.unwrap_data_key(wrapped, context).await?, context).await },
+        )
     }
 
-    async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        Ok(CurrentKey { key_id: self.key_id().to_owned(), rotated_at: Ok(None) })
+    fn current_key(&self) -> BoxFuture<'_, Result<CurrentKey, KmsError>> {
+        Box::pin(async move { Ok(CurrentKey { key_id: self.key_id().to_owned(), rotated_at: Ok(None) }) })
     }
 
-    async fn health(&self) -> Result<(), KmsError> {
-        Ok(())
+    fn health(&self) -> BoxFuture<'_, Result<(), KmsError>> {
+        Box::pin(async { Ok(()) })
     }
 
-    async fn key_material(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<Option<String>, KmsError> {
-        self.unwrap_data_key(wrapped, context).await.map(|_| None)
+    fn key_material<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<Option<String>, KmsError>> {
+        Box::pin(async move { self.unwrap_data_key(wrapped, context).await.map(|_| None) })
     }
 
-    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
-        Ok(Some(false))
+    fn is_rotating(&self) -> BoxFuture<'_, Result<Option<bool>, KmsError>> {
+        Box::pin(async { Ok(Some(false)) })
     }
 
     fn is_reachable(&self) -> bool {
@@ -131,7 +137,6 @@ impl KeyProvider for LocalProvider {
     }
 }
 
-#[async_trait]
 impl Backend for LocalProvider {
     fn kind(&self) -> ProviderKind {
         ProviderKind::Local
@@ -141,37 +146,46 @@ impl Backend for LocalProvider {
         key_id == self.key_id()
     }
 
-    async fn wrap_data_key(
-        &self,
-        key: &DataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        let mut nonce = [0; NONCE_BYTES];
-        self.entropy.fill(&mut nonce);
-        let bytes = wrap(&self.master_key, nonce, context, key)
-            .map_err(|error| KmsError::Unavailable { outage: Outage::Faulty, detail: error.to_string() })?;
-        Ok(WrappedDataKey { key_id: self.key_id().to_owned(), bytes })
+    fn wrap_data_key<'a>(
+        &'a self,
+        key: &'a DataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        Box::pin(async move {
+            let mut nonce = [0; NONCE_BYTES];
+            self.entropy.fill(&mut nonce);
+            let bytes = wrap(&self.master_key, nonce, context, key).map_err(|error| {
+                KmsError::Unavailable { outage: Outage::Faulty, detail: error.to_string() }
+            })?;
+            Ok(WrappedDataKey { key_id: self.key_id().to_owned(), bytes })
+        })
     }
 
     fn permission(&self, _: Operation) -> &'static str {
         ""
     }
 
-    async fn generate_data_key_under(
-        &self,
-        key_id: &str,
-        context: &EncryptionContext,
-    ) -> Result<GeneratedDataKey, KmsError> {
-        if self.handles(key_id) {
-            return self.generate_data_key(context).await;
-        }
-        let advice = ProviderKind::of(key_id).setup_advice();
-        Err(KmsError::Misconfigured { detail: format!("{key_id} is not configured on this node; {advice}") })
+    fn generate_data_key_under<'a>(
+        &'a self,
+        key_id: &'a str,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        Box::pin(async move {
+            if self.handles(key_id) {
+                return self.generate_data_key(context).await;
+            }
+            let advice = ProviderKind::of(key_id).setup_advice();
+            Err(KmsError::Misconfigured {
+                detail: format!("{key_id} is not configured on this node; {advice}"),
+            })
+        })
     }
 
-    async fn renew_credentials(&self) {}
+    fn renew_credentials(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
 
-    async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
-        Ok(None)
+    fn cluster_id(&self) -> BoxFuture<'_, Result<Option<String>, KmsError>> {
+        Box::pin(async { Ok(None) })
     }
 }

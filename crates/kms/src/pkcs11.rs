@@ -11,9 +11,9 @@ mod token;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use cryptoki::object::ObjectHandle;
 use cryptoki::session::Session;
+use futures::future::BoxFuture;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_crypto::{DataKey, EncryptionContext, KEY_BYTES};
 use tokio::sync::Semaphore;
@@ -116,73 +116,81 @@ impl Pkcs11Provider {
     }
 }
 
-#[async_trait]
 impl KeyProvider for Pkcs11Provider {
-    async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        GeneratedDataKey::wrapped_by(self, &*self.entropy, context).await
+    fn generate_data_key<'a>(
+        &'a self,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        Box::pin(async move { GeneratedDataKey::wrapped_by(self, &*self.entropy, context).await })
     }
 
-    async fn unwrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<DataKey, KmsError> {
-        let label = label_in(&wrapped.key_id);
-        let bytes = wrapped.bytes.clone();
-        let aad = associated_data(context);
-        let test_iv = self.random_iv();
-        let encryptor = Arc::clone(&self.encryptor);
-        self.with_key(label, move |session, key| match decrypt(session, key, &aad, &bytes) {
-            // Modules report a wrong tag with general error codes too. If the key works and the data
-            // fails a second time, the data is at fault.
-            Err(Failure::Call(error)) if may_be_wrong_tag(&error) => {
-                let sample = encryptor.encrypt(
-                    session,
-                    key,
-                    test_iv,
-                    DOMAIN,
-                    &DataKey::from_bytes(&[0; KEY_BYTES]),
-                )?;
-                decrypt(session, key, DOMAIN, &sample)?;
-                decrypt(session, key, &aad, &bytes).map_err(|failure| match failure {
-                    Failure::Call(error) if may_be_wrong_tag(&error) => Failure::Tampered,
-                    other => other,
-                })
-            }
-            decrypted => decrypted,
+    fn unwrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
+        Box::pin(async move {
+            let label = label_in(&wrapped.key_id);
+            let bytes = wrapped.bytes.clone();
+            let aad = associated_data(context);
+            let test_iv = self.random_iv();
+            let encryptor = Arc::clone(&self.encryptor);
+            self.with_key(label, move |session, key| match decrypt(session, key, &aad, &bytes) {
+                // Modules report a wrong tag with general error codes too. If the key works and the data
+                // fails a second time, the data is at fault.
+                Err(Failure::Call(error)) if may_be_wrong_tag(&error) => {
+                    let sample = encryptor.encrypt(
+                        session,
+                        key,
+                        test_iv,
+                        DOMAIN,
+                        &DataKey::from_bytes(&[0; KEY_BYTES]),
+                    )?;
+                    decrypt(session, key, DOMAIN, &sample)?;
+                    decrypt(session, key, &aad, &bytes).map_err(|failure| match failure {
+                        Failure::Call(error) if may_be_wrong_tag(&error) => Failure::Tampered,
+                        other => other,
+                    })
+                }
+                decrypted => decrypted,
+            })
+            .await
         })
-        .await
     }
 
     /// PKCS#11 cannot re-encrypt, so the data key passes through this process.
-    async fn rewrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        self.wrap_data_key(&self.unwrap_data_key(wrapped, context).await?, context).await
+    fn rewrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        Box::pin(
+            async move { self.wrap_data_key(&self.unwrap_data_key(wrapped, context).await?, context).await },
+        )
     }
 
     /// A PKCS#11 key has no versions. It is replaced by a key with another label.
-    async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        self.health().await?;
-        Ok(CurrentKey { key_id: self.key_id(), rotated_at: Ok(None) })
+    fn current_key(&self) -> BoxFuture<'_, Result<CurrentKey, KmsError>> {
+        Box::pin(async move {
+            self.health().await?;
+            Ok(CurrentKey { key_id: self.key_id(), rotated_at: Ok(None) })
+        })
     }
 
-    async fn health(&self) -> Result<(), KmsError> {
-        self.generate_data_key(&EncryptionContext::for_probe()).await.map(drop)
+    fn health(&self) -> BoxFuture<'_, Result<(), KmsError>> {
+        Box::pin(async move { self.generate_data_key(&EncryptionContext::for_probe()).await.map(drop) })
     }
 
-    async fn key_material(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<Option<String>, KmsError> {
-        self.unwrap_data_key(wrapped, context).await.map(|_| None)
+    fn key_material<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<Option<String>, KmsError>> {
+        Box::pin(async move { self.unwrap_data_key(wrapped, context).await.map(|_| None) })
     }
 
-    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
-        Ok(Some(false))
+    fn is_rotating(&self) -> BoxFuture<'_, Result<Option<bool>, KmsError>> {
+        Box::pin(async { Ok(Some(false)) })
     }
 
     fn is_reachable(&self) -> bool {
@@ -194,28 +202,29 @@ impl KeyProvider for Pkcs11Provider {
     }
 }
 
-#[async_trait]
 impl Backend for Pkcs11Provider {
     fn kind(&self) -> ProviderKind {
         ProviderKind::Pkcs11
     }
 
-    async fn wrap_data_key(
-        &self,
-        key: &DataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        self.wrap_under(&self.key_label, key, context).await
+    fn wrap_data_key<'a>(
+        &'a self,
+        key: &'a DataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        Box::pin(self.wrap_under(&self.key_label, key, context))
     }
 
-    async fn generate_data_key_under(
-        &self,
-        key_id: &str,
-        context: &EncryptionContext,
-    ) -> Result<GeneratedDataKey, KmsError> {
-        let plaintext = DataKey::init_with(|key| self.entropy.fill(key));
-        let wrapped = self.wrap_under(label_in(key_id), &plaintext, context).await?;
-        Ok(GeneratedDataKey { plaintext, wrapped })
+    fn generate_data_key_under<'a>(
+        &'a self,
+        key_id: &'a str,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        Box::pin(async move {
+            let plaintext = DataKey::init_with(|key| self.entropy.fill(key));
+            let wrapped = self.wrap_under(label_in(key_id), &plaintext, context).await?;
+            Ok(GeneratedDataKey { plaintext, wrapped })
+        })
     }
 
     fn permission(&self, operation: Operation) -> &'static str {
@@ -230,10 +239,12 @@ impl Backend for Pkcs11Provider {
         ProviderKind::of(key_id) == self.kind()
     }
 
-    async fn renew_credentials(&self) {}
+    fn renew_credentials(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
 
-    async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
-        Ok(None)
+    fn cluster_id(&self) -> BoxFuture<'_, Result<Option<String>, KmsError>> {
+        Box::pin(async { Ok(None) })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::{DataKey, EncryptionContext};
@@ -12,44 +12,46 @@ use crate::observe::Operation;
 /// Generates, unwraps and rewraps data keys under a master key that never leaves the provider.
 ///
 /// No method of this trait or of [`Backend`] has a default, so a layer that does not forward one fails to compile.
-#[async_trait]
 pub trait KeyProvider: Send + Sync + 'static {
     /// Generates a random data key and wraps it under the current master key, bound to `context`.
-    async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError>;
+    fn generate_data_key<'a>(
+        &'a self,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>>;
 
     /// Authenticates and decrypts a data key bound to `context`. Uses the master key named in `wrapped`, which need not
     /// be the current one.
-    async fn unwrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<DataKey, KmsError>;
+    fn unwrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<DataKey, KmsError>>;
 
     /// Rewraps a data key under the latest version of the current master key, with the same `context`. Where the KMS
     /// supports it, the plaintext key does not leave the KMS.
-    async fn rewrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError>;
+    fn rewrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>>;
 
     /// Unwraps and discards a data key. Returns the ID of the master key's material that did it, if the KMS reports one.
-    async fn key_material(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<Option<String>, KmsError>;
+    fn key_material<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<Option<String>, KmsError>>;
 
     /// Whether a rotation of the current master key has been requested and not finished. `None` if the KMS doesn't let the
     /// vault know.
-    async fn is_rotating(&self) -> Result<Option<bool>, KmsError>;
+    fn is_rotating(&self) -> BoxFuture<'_, Result<Option<bool>, KmsError>>;
 
     /// Returns the current master key and its latest rotation. Inaccessible rotation history is reported in
     /// [`CurrentKey::rotated_at`] and does not fail the call.
-    async fn current_key(&self) -> Result<CurrentKey, KmsError>;
+    fn current_key(&self) -> BoxFuture<'_, Result<CurrentKey, KmsError>>;
 
     /// Checks that the provider can generate and unwrap keys.
-    async fn health(&self) -> Result<(), KmsError>;
+    fn health(&self) -> BoxFuture<'_, Result<(), KmsError>>;
 
     /// Returns `false` while the circuit breaker is open.
     fn is_reachable(&self) -> bool;
@@ -60,7 +62,6 @@ pub trait KeyProvider: Send + Sync + 'static {
 }
 
 /// A single KMS, as opposed to a layer over several.
-#[async_trait]
 pub trait Backend: KeyProvider {
     fn kind(&self) -> ProviderKind;
 
@@ -68,27 +69,27 @@ pub trait Backend: KeyProvider {
     fn handles(&self, key_id: &str) -> bool;
 
     /// Wraps an existing data key under the current master key, to move it here from another backend.
-    async fn wrap_data_key(
-        &self,
-        key: &DataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError>;
+    fn wrap_data_key<'a>(
+        &'a self,
+        key: &'a DataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>>;
 
     /// Like [`KeyProvider::generate_data_key`], under another master key of this backend than the current one.
-    async fn generate_data_key_under(
-        &self,
-        key_id: &str,
-        context: &EncryptionContext,
-    ) -> Result<GeneratedDataKey, KmsError>;
+    fn generate_data_key_under<'a>(
+        &'a self,
+        key_id: &'a str,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>>;
 
     /// Names the permission that `operation` requires in the KMS. Empty if there is none.
     fn permission(&self, operation: Operation) -> &'static str;
 
     /// Renews credentials that are about to expire. Call this about once a second, also while the vault is idle.
-    async fn renew_credentials(&self);
+    fn renew_credentials(&self) -> BoxFuture<'_, ()>;
 
     /// Returns the cluster ID that the KMS reports, if it is a vault.
-    async fn cluster_id(&self) -> Result<Option<String>, KmsError>;
+    fn cluster_id(&self) -> BoxFuture<'_, Result<Option<String>, KmsError>>;
 }
 
 /// A type of KMS.
@@ -267,46 +268,48 @@ impl std::fmt::Display for Outage {
     }
 }
 
-#[async_trait]
 impl<P: KeyProvider + ?Sized> KeyProvider for Arc<P> {
-    async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        (**self).generate_data_key(context).await
+    fn generate_data_key<'a>(
+        &'a self,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        (**self).generate_data_key(context)
     }
 
-    async fn unwrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<DataKey, KmsError> {
-        (**self).unwrap_data_key(wrapped, context).await
+    fn unwrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
+        (**self).unwrap_data_key(wrapped, context)
     }
 
-    async fn rewrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        (**self).rewrap_data_key(wrapped, context).await
+    fn rewrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        (**self).rewrap_data_key(wrapped, context)
     }
 
-    async fn key_material(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<Option<String>, KmsError> {
-        (**self).key_material(wrapped, context).await
+    fn key_material<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<Option<String>, KmsError>> {
+        (**self).key_material(wrapped, context)
     }
 
-    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
-        (**self).is_rotating().await
+    fn is_rotating(&self) -> BoxFuture<'_, Result<Option<bool>, KmsError>> {
+        (**self).is_rotating()
     }
 
-    async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        (**self).current_key().await
+    fn current_key(&self) -> BoxFuture<'_, Result<CurrentKey, KmsError>> {
+        (**self).current_key()
     }
 
-    async fn health(&self) -> Result<(), KmsError> {
-        (**self).health().await
+    fn health(&self) -> BoxFuture<'_, Result<(), KmsError>> {
+        (**self).health()
     }
 
     fn is_reachable(&self) -> bool {
@@ -318,7 +321,6 @@ impl<P: KeyProvider + ?Sized> KeyProvider for Arc<P> {
     }
 }
 
-#[async_trait]
 impl<P: Backend + ?Sized> Backend for Arc<P> {
     fn kind(&self) -> ProviderKind {
         (**self).kind()
@@ -328,31 +330,31 @@ impl<P: Backend + ?Sized> Backend for Arc<P> {
         (**self).handles(key_id)
     }
 
-    async fn wrap_data_key(
-        &self,
-        key: &DataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        (**self).wrap_data_key(key, context).await
+    fn wrap_data_key<'a>(
+        &'a self,
+        key: &'a DataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        (**self).wrap_data_key(key, context)
     }
 
-    async fn generate_data_key_under(
-        &self,
-        key_id: &str,
-        context: &EncryptionContext,
-    ) -> Result<GeneratedDataKey, KmsError> {
-        (**self).generate_data_key_under(key_id, context).await
+    fn generate_data_key_under<'a>(
+        &'a self,
+        key_id: &'a str,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        (**self).generate_data_key_under(key_id, context)
     }
 
     fn permission(&self, operation: Operation) -> &'static str {
         (**self).permission(operation)
     }
 
-    async fn renew_credentials(&self) {
-        (**self).renew_credentials().await;
+    fn renew_credentials(&self) -> BoxFuture<'_, ()> {
+        (**self).renew_credentials()
     }
 
-    async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
-        (**self).cluster_id().await
+    fn cluster_id(&self) -> BoxFuture<'_, Result<Option<String>, KmsError>> {
+        (**self).cluster_id()
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_crypto::{DataKey, EncryptionContext};
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
@@ -235,76 +235,92 @@ fn outcome<T>(result: &Result<T, KmsError>) -> AttemptOutcome {
     }
 }
 
-#[async_trait]
 impl<P: KeyProvider> KeyProvider for RetryingKeyProvider<P> {
-    async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        self.call(&self.service, Operation::Generate, || self.provider.generate_data_key(context)).await
-    }
-
-    async fn unwrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<DataKey, KmsError> {
-        self.call(&self.service_for(&wrapped.key_id), Operation::Unwrap, || {
-            self.provider.unwrap_data_key(wrapped, context)
+    fn generate_data_key<'a>(
+        &'a self,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        Box::pin(async move {
+            self.call(&self.service, Operation::Generate, || self.provider.generate_data_key(context)).await
         })
-        .await
     }
 
-    async fn rewrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        self.call(&self.service_for(&wrapped.key_id), Operation::Rewrap, || {
-            self.provider.rewrap_data_key(wrapped, context)
+    fn unwrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
+        Box::pin(async move {
+            self.call(&self.service_for(&wrapped.key_id), Operation::Unwrap, || {
+                self.provider.unwrap_data_key(wrapped, context)
+            })
+            .await
         })
-        .await
     }
 
-    async fn key_material(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<Option<String>, KmsError> {
-        self.call(&self.service_for(&wrapped.key_id), Operation::Unwrap, || {
-            self.provider.key_material(wrapped, context)
+    fn rewrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        Box::pin(async move {
+            self.call(&self.service_for(&wrapped.key_id), Operation::Rewrap, || {
+                self.provider.rewrap_data_key(wrapped, context)
+            })
+            .await
         })
-        .await
     }
 
-    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
-        self.call(&self.service, Operation::CurrentKey, || self.provider.is_rotating()).await
+    fn key_material<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<Option<String>, KmsError>> {
+        Box::pin(async move {
+            self.call(&self.service_for(&wrapped.key_id), Operation::Unwrap, || {
+                self.provider.key_material(wrapped, context)
+            })
+            .await
+        })
     }
 
-    async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        self.call(&self.service, Operation::CurrentKey, || self.provider.current_key()).await
+    fn is_rotating(&self) -> BoxFuture<'_, Result<Option<bool>, KmsError>> {
+        Box::pin(async move {
+            self.call(&self.service, Operation::CurrentKey, || self.provider.is_rotating()).await
+        })
+    }
+
+    fn current_key(&self) -> BoxFuture<'_, Result<CurrentKey, KmsError>> {
+        Box::pin(async move {
+            self.call(&self.service, Operation::CurrentKey, || self.provider.current_key()).await
+        })
     }
 
     /// Generates and unwraps a key. The result is cached and shared between callers, a success only until another call
     /// fails.
-    async fn health(&self) -> Result<(), KmsError> {
-        let mut last = self.last_health_check.lock().await;
-        if let Some((at, result)) = &*last {
-            let ttl = match CallResult::of(result) {
-                CallResult::Ok if self.service.has_failed.load(Ordering::Relaxed) => Duration::ZERO,
-                CallResult::Ok => HEALTHY_TTL,
-                CallResult::Unavailable(Outage::Throttled)
-                | CallResult::Misconfigured
-                | CallResult::Tampered => UNHEALTHY_TTL,
-                CallResult::Unavailable(_) => OUTAGE_TTL,
-            };
-            if at.elapsed() < ttl {
-                return result.clone();
+    fn health(&self) -> BoxFuture<'_, Result<(), KmsError>> {
+        Box::pin(async move {
+            let mut last = self.last_health_check.lock().await;
+            if let Some((at, result)) = &*last {
+                let ttl = match CallResult::of(result) {
+                    CallResult::Ok if self.service.has_failed.load(Ordering::Relaxed) => Duration::ZERO,
+                    CallResult::Ok => HEALTHY_TTL,
+                    CallResult::Unavailable(Outage::Throttled)
+                    | CallResult::Misconfigured
+                    | CallResult::Tampered => UNHEALTHY_TTL,
+                    CallResult::Unavailable(_) => OUTAGE_TTL,
+                };
+                if at.elapsed() < ttl {
+                    return result.clone();
+                }
             }
-        }
-        // A check that is cancelled must not leave an outdated success behind.
-        *last = None;
-        self.service.has_failed.store(false, Ordering::Relaxed);
-        let result = self.round_trip().await;
-        *last = Some((Instant::now(), result.clone()));
-        result
+            // A check that is cancelled must not leave an outdated success behind.
+            *last = None;
+            self.service.has_failed.store(false, Ordering::Relaxed);
+            let result = self.round_trip().await;
+            *last = Some((Instant::now(), result.clone()));
+            result
+        })
     }
 
     fn is_reachable(&self) -> bool {
@@ -316,7 +332,6 @@ impl<P: KeyProvider> KeyProvider for RetryingKeyProvider<P> {
     }
 }
 
-#[async_trait]
 impl<P: Backend> Backend for RetryingKeyProvider<P> {
     fn kind(&self) -> ProviderKind {
         self.provider.kind()
@@ -326,34 +341,40 @@ impl<P: Backend> Backend for RetryingKeyProvider<P> {
         self.provider.handles(key_id)
     }
 
-    async fn wrap_data_key(
-        &self,
-        key: &DataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        self.call(&self.service, Operation::Wrap, || self.provider.wrap_data_key(key, context)).await
+    fn wrap_data_key<'a>(
+        &'a self,
+        key: &'a DataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        Box::pin(async move {
+            self.call(&self.service, Operation::Wrap, || self.provider.wrap_data_key(key, context)).await
+        })
     }
 
-    async fn generate_data_key_under(
-        &self,
-        key_id: &str,
-        context: &EncryptionContext,
-    ) -> Result<GeneratedDataKey, KmsError> {
-        self.call(&self.service_for(key_id), Operation::Generate, || {
-            self.provider.generate_data_key_under(key_id, context)
+    fn generate_data_key_under<'a>(
+        &'a self,
+        key_id: &'a str,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        Box::pin(async move {
+            self.call(&self.service_for(key_id), Operation::Generate, || {
+                self.provider.generate_data_key_under(key_id, context)
+            })
+            .await
         })
-        .await
     }
 
     fn permission(&self, operation: Operation) -> &'static str {
         self.provider.permission(operation)
     }
 
-    async fn renew_credentials(&self) {
-        self.provider.renew_credentials().await;
+    fn renew_credentials(&self) -> BoxFuture<'_, ()> {
+        self.provider.renew_credentials()
     }
 
-    async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
-        self.call(&self.service, Operation::CurrentKey, || self.provider.cluster_id()).await
+    fn cluster_id(&self) -> BoxFuture<'_, Result<Option<String>, KmsError>> {
+        Box::pin(async move {
+            self.call(&self.service, Operation::CurrentKey, || self.provider.cluster_id()).await
+        })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_crypto::{DataKey, EncryptionContext};
 
 use crate::provider::{
@@ -75,54 +75,58 @@ impl KeyRing {
     }
 }
 
-#[async_trait]
 impl KeyProvider for KeyRing {
-    async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        self.current.generate_data_key(context).await
+    fn generate_data_key<'a>(
+        &'a self,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        self.current.generate_data_key(context)
     }
 
-    async fn unwrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<DataKey, KmsError> {
-        self.backend_for(&wrapped.key_id)?.unwrap_data_key(wrapped, context).await
+    fn unwrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
+        Box::pin(async move { self.backend_for(&wrapped.key_id)?.unwrap_data_key(wrapped, context).await })
     }
 
     /// Between backends, the plaintext key passes through this process, as it does for a read.
-    async fn rewrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        match self.other_for(&wrapped.key_id) {
-            Some(other) => {
-                let key = other.unwrap_data_key(wrapped, context).await?;
-                self.current.wrap_data_key(&key, context).await
+    fn rewrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        Box::pin(async move {
+            match self.other_for(&wrapped.key_id) {
+                Some(other) => {
+                    let key = other.unwrap_data_key(wrapped, context).await?;
+                    self.current.wrap_data_key(&key, context).await
+                }
+                None => self.backend_for(&wrapped.key_id)?.rewrap_data_key(wrapped, context).await,
             }
-            None => self.backend_for(&wrapped.key_id)?.rewrap_data_key(wrapped, context).await,
-        }
+        })
     }
 
-    async fn key_material(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<Option<String>, KmsError> {
-        self.backend_for(&wrapped.key_id)?.key_material(wrapped, context).await
+    fn key_material<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<Option<String>, KmsError>> {
+        Box::pin(async move { self.backend_for(&wrapped.key_id)?.key_material(wrapped, context).await })
     }
 
-    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
-        self.current.is_rotating().await
+    fn is_rotating(&self) -> BoxFuture<'_, Result<Option<bool>, KmsError>> {
+        self.current.is_rotating()
     }
 
-    async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        self.current.current_key().await
+    fn current_key(&self) -> BoxFuture<'_, Result<CurrentKey, KmsError>> {
+        self.current.current_key()
     }
 
     /// Checks only the current backend, because another one may have been retired already.
-    async fn health(&self) -> Result<(), KmsError> {
-        self.current.health().await
+    fn health(&self) -> BoxFuture<'_, Result<(), KmsError>> {
+        self.current.health()
     }
 
     fn is_reachable(&self) -> bool {

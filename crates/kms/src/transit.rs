@@ -14,9 +14,9 @@ mod tls;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use futures::future::BoxFuture;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::{DataKey, EncryptionContext, KEY_BYTES};
@@ -107,66 +107,74 @@ impl TransitProvider {
     }
 }
 
-#[async_trait]
 impl KeyProvider for TransitProvider {
-    async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        GeneratedDataKey::wrapped_by(self, &*self.entropy, context).await
+    fn generate_data_key<'a>(
+        &'a self,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        Box::pin(async move { GeneratedDataKey::wrapped_by(self, &*self.entropy, context).await })
     }
 
-    async fn unwrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<DataKey, KmsError> {
-        let path = TransitKey::from_id(&wrapped.key_id)?.path("decrypt");
-        let decrypted: Decrypted =
-            self.session.post(&path, &ciphertext_fields(wrapped, &encoded(context))?).await?;
-        let text = Zeroizing::new(decrypted.plaintext);
-        let mut plaintext = Zeroizing::new(Vec::with_capacity(text.len() + 2));
-        let decoded = STANDARD.decode_vec(&*text, &mut plaintext).ok();
-        match decoded.and_then(|()| plaintext.split_first_chunk::<KEY_BYTES>()) {
-            Some((key, bound_to)) if bound_to == digest(context) => Ok(DataKey::from_bytes(key)),
-            _ => Err(tampered(wrapped, "it belongs to another encryption context")),
-        }
+    fn unwrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
+        Box::pin(async move {
+            let path = TransitKey::from_id(&wrapped.key_id)?.path("decrypt");
+            let decrypted: Decrypted =
+                self.session.post(&path, &ciphertext_fields(wrapped, &encoded(context))?).await?;
+            let text = Zeroizing::new(decrypted.plaintext);
+            let mut plaintext = Zeroizing::new(Vec::with_capacity(text.len() + 2));
+            let decoded = STANDARD.decode_vec(&*text, &mut plaintext).ok();
+            match decoded.and_then(|()| plaintext.split_first_chunk::<KEY_BYTES>()) {
+                Some((key, bound_to)) if bound_to == digest(context) => Ok(DataKey::from_bytes(key)),
+                _ => Err(tampered(wrapped, "it belongs to another encryption context")),
+            }
+        })
     }
 
     /// Between versions of one key, the data key stays in Transit and keeps the context that it was bound to.
-    async fn rewrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        if wrapped.key_id != self.key.id() {
-            return self.wrap_data_key(&self.unwrap_data_key(wrapped, context).await?, context).await;
-        }
-        let path = self.key.path("rewrap");
-        let context = encoded(context);
-        Ok(wrapped_by(&self.key, self.session.post(&path, &ciphertext_fields(wrapped, &context)?).await?))
+    fn rewrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        Box::pin(async move {
+            if wrapped.key_id != self.key.id() {
+                return self.wrap_data_key(&self.unwrap_data_key(wrapped, context).await?, context).await;
+            }
+            let path = self.key.path("rewrap");
+            let context = encoded(context);
+            Ok(wrapped_by(&self.key, self.session.post(&path, &ciphertext_fields(wrapped, &context)?).await?))
+        })
     }
 
-    async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        let rotated_at = match self.latest_rotation().await {
-            // The token may lack only this permission. If it cannot encrypt either, report that.
-            Err(error @ KmsError::Misconfigured { .. }) => self.health().await.map(|()| Err(error))?,
-            latest => Ok(latest?),
-        };
-        Ok(CurrentKey { key_id: self.key.id(), rotated_at })
+    fn current_key(&self) -> BoxFuture<'_, Result<CurrentKey, KmsError>> {
+        Box::pin(async move {
+            let rotated_at = match self.latest_rotation().await {
+                // The token may lack only this permission. If it cannot encrypt either, report that.
+                Err(error @ KmsError::Misconfigured { .. }) => self.health().await.map(|()| Err(error))?,
+                latest => Ok(latest?),
+            };
+            Ok(CurrentKey { key_id: self.key.id(), rotated_at })
+        })
     }
 
-    async fn health(&self) -> Result<(), KmsError> {
-        self.generate_data_key(&EncryptionContext::for_probe()).await.map(drop)
+    fn health(&self) -> BoxFuture<'_, Result<(), KmsError>> {
+        Box::pin(async move { self.generate_data_key(&EncryptionContext::for_probe()).await.map(drop) })
     }
 
-    async fn key_material(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<Option<String>, KmsError> {
-        self.unwrap_data_key(wrapped, context).await.map(|_| None)
+    fn key_material<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<Option<String>, KmsError>> {
+        Box::pin(async move { self.unwrap_data_key(wrapped, context).await.map(|_| None) })
     }
 
-    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
-        Ok(Some(false))
+    fn is_rotating(&self) -> BoxFuture<'_, Result<Option<bool>, KmsError>> {
+        Box::pin(async { Ok(Some(false)) })
     }
 
     fn is_reachable(&self) -> bool {
@@ -178,28 +186,29 @@ impl KeyProvider for TransitProvider {
     }
 }
 
-#[async_trait]
 impl Backend for TransitProvider {
     fn kind(&self) -> ProviderKind {
         ProviderKind::Transit
     }
 
-    async fn wrap_data_key(
-        &self,
-        key: &DataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        self.wrap_under(&self.key, key, context).await
+    fn wrap_data_key<'a>(
+        &'a self,
+        key: &'a DataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        Box::pin(self.wrap_under(&self.key, key, context))
     }
 
-    async fn generate_data_key_under(
-        &self,
-        key_id: &str,
-        context: &EncryptionContext,
-    ) -> Result<GeneratedDataKey, KmsError> {
-        let plaintext = DataKey::init_with(|key| self.entropy.fill(key));
-        let wrapped = self.wrap_under(&TransitKey::from_id(key_id)?, &plaintext, context).await?;
-        Ok(GeneratedDataKey { plaintext, wrapped })
+    fn generate_data_key_under<'a>(
+        &'a self,
+        key_id: &'a str,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        Box::pin(async move {
+            let plaintext = DataKey::init_with(|key| self.entropy.fill(key));
+            let wrapped = self.wrap_under(&TransitKey::from_id(key_id)?, &plaintext, context).await?;
+            Ok(GeneratedDataKey { plaintext, wrapped })
+        })
     }
 
     fn permission(&self, operation: Operation) -> &'static str {
@@ -211,12 +220,14 @@ impl Backend for TransitProvider {
         }
     }
 
-    async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
-        self.session.cluster_id().await
+    fn cluster_id(&self) -> BoxFuture<'_, Result<Option<String>, KmsError>> {
+        Box::pin(self.session.cluster_id())
     }
 
-    async fn renew_credentials(&self) {
-        self.renewal.renew_if_due(&self.session).await;
+    fn renew_credentials(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.renewal.renew_if_due(&self.session).await;
+        })
     }
 
     fn handles(&self, key_id: &str) -> bool {

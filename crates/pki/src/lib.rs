@@ -40,7 +40,7 @@ mod x509;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_engine::{
     Authority, DeadlineClock, Engine, EngineError, Exposure, Host, IssuedCertificate, IssuerValidity, Lease,
@@ -80,7 +80,6 @@ impl Default for Pki {
     }
 }
 
-#[async_trait]
 impl Engine for Pki {
     fn kind(&self) -> &'static str {
         "pki"
@@ -111,16 +110,22 @@ impl Engine for Pki {
     }
 
     /// Boxing the rarer handlers keeps the future of the frequent ones small.
-    async fn handle(&self, host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
-        let cache = &self.cache;
-        match request.route.action {
-            "pki.sign" => issue::sign(host, cache, request).await,
-            "pki.issue" => issue::issue(host, cache, request).await,
-            action if action.starts_with("pki.acme") => {
-                Box::pin(self.acme.handle(host, cache, request)).await
+    fn handle<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        request: &'a Request<'_>,
+    ) -> BoxFuture<'a, Result<Response, EngineError>> {
+        Box::pin(async move {
+            let cache = &self.cache;
+            match request.route.action {
+                "pki.sign" => issue::sign(host, cache, request).await,
+                "pki.issue" => issue::issue(host, cache, request).await,
+                action if action.starts_with("pki.acme") => {
+                    Box::pin(self.acme.handle(host, cache, request)).await
+                }
+                _ => Box::pin(dispatch::handle(host, cache, request)).await,
             }
-            _ => Box::pin(dispatch::handle(host, cache, request)).await,
-        }
+        })
     }
 
     fn exposure(
@@ -140,12 +145,19 @@ impl Engine for Pki {
         Some(self)
     }
 
-    async fn handle_deadline(&self, host: &dyn Host, table: &Table, key: &str) -> Result<(), EngineError> {
-        match *table {
-            store::CRL_PERIOD => crl::renew(host).await,
-            store::TIDY => tidy::handle_deadline(host).await,
-            _ => self.acme.handle_deadline(host, table, key).await,
-        }
+    fn handle_deadline<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        table: &'a Table,
+        key: &'a str,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async move {
+            match *table {
+                store::CRL_PERIOD => crl::renew(host).await,
+                store::TIDY => tidy::handle_deadline(host).await,
+                _ => self.acme.handle_deadline(host, table, key).await,
+            }
+        })
     }
 
     fn deadline_clock(&self, table: &Table) -> DeadlineClock {
@@ -155,17 +167,24 @@ impl Engine for Pki {
         }
     }
 
-    async fn correct_deadline(&self, host: &dyn Host, table: &Table, _: &str) -> Result<(), EngineError> {
-        match *table {
-            // A new period also replaces the CRLs that nodes have cached with dates from the future.
-            store::CRL_PERIOD => {
-                crl::renew(host).await?;
-                // The host does not visit the rows that expire by the settled time.
-                self.acme.remove_misdated_orders(host).await
+    fn correct_deadline<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        table: &'a Table,
+        _: &'a str,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async move {
+            match *table {
+                // A new period also replaces the CRLs that nodes have cached with dates from the future.
+                store::CRL_PERIOD => {
+                    crl::renew(host).await?;
+                    // The host does not visit the rows that expire by the settled time.
+                    self.acme.remove_misdated_orders(host).await
+                }
+                store::TIDY => tidy::correct_deadline(host).await,
+                _ => Ok(()),
             }
-            store::TIDY => tidy::correct_deadline(host).await,
-            _ => Ok(()),
-        }
+        })
     }
 
     fn evict_idle(&self) {
@@ -173,16 +192,15 @@ impl Engine for Pki {
     }
 
     /// The host ends a lease with its certificate at the latest.
-    async fn renew(&self, _: &dyn Host, _: &Lease) -> Result<(), EngineError> {
-        Ok(())
+    fn renew<'a>(&'a self, _: &'a dyn Host, _: &'a Lease) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async { Ok(()) })
     }
 
-    async fn revoke(&self, host: &dyn Host, lease: &Lease) -> Result<(), EngineError> {
-        revocation::end_lease(host, lease).await
+    fn revoke<'a>(&'a self, host: &'a dyn Host, lease: &'a Lease) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(revocation::end_lease(host, lease))
     }
 }
 
-#[async_trait]
 impl Authority for Pki {
     fn certificates(&self) -> &'static Resource {
         &routes::CERTIFICATE
@@ -196,51 +214,67 @@ impl Authority for Pki {
         certificates::if_valid(host, key)
     }
 
-    async fn revoke_certificates(&self, host: &dyn Host, keys: &[String]) -> Result<u64, EngineError> {
-        records::revoke_leaves(host, keys).await
+    fn revoke_certificates<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        keys: &'a [String],
+    ) -> BoxFuture<'a, Result<u64, EngineError>> {
+        Box::pin(records::revoke_leaves(host, keys))
     }
 
     fn revocation_tables(&self) -> &'static [Table] {
         &[store::REVOCATIONS, store::REVOKED_ISSUERS, store::FORMER_ISSUERS]
     }
 
-    async fn prepare_purge(&self, host: &dyn Host) -> Result<Timestamp, EngineError> {
-        retention::prepare_purge(host, &self.cache).await
+    fn prepare_purge<'a>(&'a self, host: &'a dyn Host) -> BoxFuture<'a, Result<Timestamp, EngineError>> {
+        Box::pin(retention::prepare_purge(host, &self.cache))
     }
 
-    async fn adopt_revocations(&self, host: &dyn Host) -> Result<(), EngineError> {
-        retention::adopt(host, &*self.cache.catalog(host)?).await
+    fn adopt_revocations<'a>(&'a self, host: &'a dyn Host) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async move { retention::adopt(host, &*self.cache.catalog(host)?).await })
     }
 
     fn referenced_paths(&self, host: &dyn Host) -> Result<Vec<String>, EngineError> {
         records::referenced_paths(host)
     }
 
-    async fn issuers_in_use(&self, host: &dyn Host) -> Result<Vec<IssuerValidity>, EngineError> {
-        ca::in_use::issuers(host, &self.cache).await
+    fn issuers_in_use<'a>(
+        &'a self,
+        host: &'a dyn Host,
+    ) -> BoxFuture<'a, Result<Vec<IssuerValidity>, EngineError>> {
+        Box::pin(ca::in_use::issuers(host, &self.cache))
     }
 
-    async fn revoked_among(
-        &self,
-        mounts: &dyn Mounts,
-        certificates: &[&[u8]],
+    fn revoked_among<'a>(
+        &'a self,
+        mounts: &'a dyn Mounts,
+        certificates: &'a [&[u8]],
         now: Timestamp,
-    ) -> Result<Vec<Vec<u8>>, EngineError> {
-        hierarchy::revoked_among(mounts, &self.cache.known_issuers, certificates, now.as_unix_ms() / 1_000)
+    ) -> BoxFuture<'a, Result<Vec<Vec<u8>>, EngineError>> {
+        Box::pin(async move {
+            hierarchy::revoked_among(
+                mounts,
+                &self.cache.known_issuers,
+                certificates,
+                now.as_unix_ms() / 1_000,
+            )
             .await
+        })
     }
 
-    async fn is_serial_revoked(
-        &self,
-        mounts: &dyn Mounts,
-        serial: &[u8],
+    fn is_serial_revoked<'a>(
+        &'a self,
+        mounts: &'a dyn Mounts,
+        serial: &'a [u8],
         now: Timestamp,
-    ) -> Result<bool, EngineError> {
-        hierarchy::is_serial_revoked(mounts, &self.cache.known_issuers, serial, now.as_unix_ms() / 1_000)
-            .await
+    ) -> BoxFuture<'a, Result<bool, EngineError>> {
+        Box::pin(async move {
+            hierarchy::is_serial_revoked(mounts, &self.cache.known_issuers, serial, now.as_unix_ms() / 1_000)
+                .await
+        })
     }
 
-    async fn handle_restore(&self, host: &dyn Host) -> Result<(), EngineError> {
-        crl::renew_after_restore(host).await
+    fn handle_restore<'a>(&'a self, host: &'a dyn Host) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(crl::renew_after_restore(host))
     }
 }

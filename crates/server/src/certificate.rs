@@ -12,7 +12,7 @@ mod store;
 use std::fmt::Display;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_http::listen::Listen;
 pub use kept_ca::KeptCa;
@@ -46,21 +46,20 @@ pub struct Challenges {
     pub thumbprint: Arc<str>,
 }
 
-#[async_trait]
 pub trait Issuer: Send + Sync + 'static {
     /// A stored certificate is replaced when this changes. It must hold no secret.
     fn id(&self) -> String;
 
     /// Returns the chain in PEM, leaf first.
-    async fn issue(&self, request: &Request<'_>) -> Result<String, IssueError>;
+    fn issue<'a>(&'a self, request: &'a Request<'_>) -> BoxFuture<'a, Result<String, IssueError>>;
 
     /// Returns when the issuer wants `leaf` renewed, if it offers such advice.
-    async fn window(
-        &self,
-        _leaf: &CertificateDer<'_>,
+    fn window<'a>(
+        &'a self,
+        _leaf: &'a CertificateDer<'_>,
         _now: Timestamp,
-    ) -> Result<Option<Window>, IssueError> {
-        Ok(None)
+    ) -> BoxFuture<'a, Result<Option<Window>, IssueError>> {
+        Box::pin(async { Ok(None) })
     }
 }
 
@@ -101,13 +100,14 @@ impl IssueError {
     }
 }
 
-#[async_trait]
 impl Issuer for PrivateCa {
     fn id(&self) -> String {
         self.fingerprint().to_string()
     }
 
-    async fn issue(&self, request: &Request<'_>) -> Result<String, IssueError> {
-        self.issue_for(request.key, request.names, request.now).map_err(IssueError::new)
+    fn issue<'a>(&'a self, request: &'a Request<'_>) -> BoxFuture<'a, Result<String, IssueError>> {
+        Box::pin(
+            async move { self.issue_for(request.key, request.names, request.now).map_err(IssueError::new) },
+        )
     }
 }

@@ -10,7 +10,7 @@ mod render;
 mod servers;
 mod statements;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::target::DatabaseIdentifier;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::Plaintext;
@@ -48,94 +48,100 @@ pub struct LogSetting {
 }
 
 /// An idle session, which ends on drop.
-#[async_trait]
 pub trait OpenSession: Send {
     /// Whether the server still answers a query.
-    async fn is_open(&mut self) -> bool;
+    fn is_open(&mut self) -> BoxFuture<'_, bool>;
 }
 
 /// Changes the passwords of existing accounts. In MySQL, a `username` of the form `'app'@'10.%'` selects one client host.
 ///
 /// A change may have taken effect even if its call fails or is cancelled, but not later than [`CALL_SECONDS_MAX`] after
 /// the call began. The `detail` of an error contains no password and may be shown to the client.
-#[async_trait]
 pub trait Passwords: Send + Sync + 'static {
     /// Runs the rotation statements, or the default ones if there are none. Use [`crate::rotation::rotate_account`]
     /// instead of calling this directly.
-    async fn set_password(
-        &self,
-        connection: &Connection,
-        statements: &Statements,
-        username: &DatabaseIdentifier,
-        password: &Plaintext,
-    ) -> Result<(), DatabaseError>;
+    fn set_password<'a>(
+        &'a self,
+        connection: &'a Connection,
+        statements: &'a Statements,
+        username: &'a DatabaseIdentifier,
+        password: &'a Plaintext,
+    ) -> BoxFuture<'a, Result<(), DatabaseError>>;
 
     /// Finds out whether `username` has this password, usually by logging in. Returns an error if that is inconclusive.
-    async fn verify_password(
-        &self,
-        connection: &Connection,
-        username: &DatabaseIdentifier,
-        password: &Plaintext,
-    ) -> Result<Verification, DatabaseError>;
+    fn verify_password<'a>(
+        &'a self,
+        connection: &'a Connection,
+        username: &'a DatabaseIdentifier,
+        password: &'a Plaintext,
+    ) -> BoxFuture<'a, Result<Verification, DatabaseError>>;
 
     /// Like [`Passwords::verify_password`], for a password that the account probably does not have. Avoids a failed
     /// login where it can, because a server may lock the account after a few.
-    async fn probe_password(
-        &self,
-        connection: &Connection,
-        username: &DatabaseIdentifier,
-        password: &Plaintext,
-    ) -> Result<Verification, DatabaseError> {
-        self.verify_password(connection, username, password).await
+    fn probe_password<'a>(
+        &'a self,
+        connection: &'a Connection,
+        username: &'a DatabaseIdentifier,
+        password: &'a Plaintext,
+    ) -> BoxFuture<'a, Result<Verification, DatabaseError>> {
+        self.verify_password(connection, username, password)
     }
 
-    async fn inspect(
-        &self,
-        connection: &Connection,
-        username: &DatabaseIdentifier,
-    ) -> Result<Inspection, DatabaseError>;
+    fn inspect<'a>(
+        &'a self,
+        connection: &'a Connection,
+        username: &'a DatabaseIdentifier,
+    ) -> BoxFuture<'a, Result<Inspection, DatabaseError>>;
 }
 
 /// Also creates and removes accounts.
-#[async_trait]
 pub trait Accounts: Passwords {
     /// Logs in with the connection's own account and finds the primary.
-    async fn verify_connection(&self, connection: &Connection) -> Result<(), DatabaseError>;
+    fn verify_connection<'a>(
+        &'a self,
+        connection: &'a Connection,
+    ) -> BoxFuture<'a, Result<(), DatabaseError>>;
 
     /// Returns the settings with which the primary would log a plaintext password that this connection sends. Only
     /// PostgreSQL is asked.
-    async fn log_settings(&self, connection: &Connection) -> Result<Vec<LogSetting>, DatabaseError>;
+    fn log_settings<'a>(
+        &'a self,
+        connection: &'a Connection,
+    ) -> BoxFuture<'a, Result<Vec<LogSetting>, DatabaseError>>;
 
     /// Runs the creation statements. After an error, call [`Accounts::revoke`]: MySQL cannot roll them back.
     /// Returns a warning for each grant that PostgreSQL accepted without carrying it out.
-    async fn create(
-        &self,
-        connection: &Connection,
-        statements: &Statements,
-        username: &DatabaseIdentifier,
-        password: &Plaintext,
+    fn create<'a>(
+        &'a self,
+        connection: &'a Connection,
+        statements: &'a Statements,
+        username: &'a DatabaseIdentifier,
+        password: &'a Plaintext,
         expires_at: Timestamp,
-    ) -> Result<Vec<String>, DatabaseError>;
+    ) -> BoxFuture<'a, Result<Vec<String>, DatabaseError>>;
 
     /// Runs the renewal statements. Without any, sets `VALID UNTIL` in PostgreSQL and does nothing in MySQL.
-    async fn extend(
-        &self,
-        connection: &Connection,
-        statements: &Statements,
-        username: &DatabaseIdentifier,
+    fn extend<'a>(
+        &'a self,
+        connection: &'a Connection,
+        statements: &'a Statements,
+        username: &'a DatabaseIdentifier,
         expires_at: Timestamp,
-    ) -> Result<(), DatabaseError>;
+    ) -> BoxFuture<'a, Result<(), DatabaseError>>;
 
     /// Logs in with the connection's own account and stays connected, as an application would.
-    async fn open_session(&self, connection: &Connection) -> Result<Box<dyn OpenSession>, DatabaseError>;
+    fn open_session<'a>(
+        &'a self,
+        connection: &'a Connection,
+    ) -> BoxFuture<'a, Result<Box<dyn OpenSession>, DatabaseError>>;
 
     /// Locks the account, ends its sessions and runs the revocation statements. Unless those succeed and themselves disable
     /// the login, it then transfers the account's objects and drops it. Succeeds only if the account can no longer log
     /// in, including when it never existed. Returns a warning for each step that failed without preventing that.
-    async fn revoke(
-        &self,
-        connection: &Connection,
-        statements: &Statements,
-        username: &DatabaseIdentifier,
-    ) -> Result<Vec<String>, DatabaseError>;
+    fn revoke<'a>(
+        &'a self,
+        connection: &'a Connection,
+        statements: &'a Statements,
+        username: &'a DatabaseIdentifier,
+    ) -> BoxFuture<'a, Result<Vec<String>, DatabaseError>>;
 }

@@ -18,7 +18,7 @@ mod store;
 mod terms;
 mod wire;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_engine::{
     Authority, DeadlineClock, Engine, EngineError, Exposure, Host, IssuedCertificate, Request, Resource,
@@ -35,7 +35,6 @@ const NAME_BYTES_MAX: usize = 128;
 
 pub struct Ssh;
 
-#[async_trait]
 impl Engine for Ssh {
     fn kind(&self) -> &'static str {
         "ssh"
@@ -57,8 +56,12 @@ impl Engine for Ssh {
         store::TABLES
     }
 
-    async fn handle(&self, host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
-        routes::dispatch(host, request).await
+    fn handle<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        request: &'a Request<'_>,
+    ) -> BoxFuture<'a, Result<Response, EngineError>> {
+        Box::pin(routes::dispatch(host, request))
     }
 
     fn exposure(
@@ -80,13 +83,19 @@ impl Engine for Ssh {
     }
 
     /// Forgets an expired certificate or its revocation.
-    async fn handle_deadline(&self, host: &dyn Host, table: &Table, key: &str) -> Result<(), EngineError> {
-        let table = if *table == store::REVOCATIONS { &store::REVOCATIONS } else { &store::CERTIFICATES };
-        delete_row(host, table, key).await.map(drop)
+    fn handle_deadline<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        table: &'a Table,
+        key: &'a str,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async move {
+            let table = if *table == store::REVOCATIONS { &store::REVOCATIONS } else { &store::CERTIFICATES };
+            delete_row(host, table, key).await.map(drop)
+        })
     }
 }
 
-#[async_trait]
 impl Authority for Ssh {
     fn certificates(&self) -> &'static Resource {
         &routes::CERTIFICATE
@@ -100,20 +109,24 @@ impl Authority for Ssh {
         issued::if_valid(host, key)
     }
 
-    async fn revoke_certificates(&self, host: &dyn Host, keys: &[String]) -> Result<u64, EngineError> {
-        revocation::revoke_all(host, keys).await
+    fn revoke_certificates<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        keys: &'a [String],
+    ) -> BoxFuture<'a, Result<u64, EngineError>> {
+        Box::pin(revocation::revoke_all(host, keys))
     }
 
     fn revocation_tables(&self) -> &'static [Table] {
         &[store::REVOCATIONS, store::TRUST_CHANGES, store::FORMER_ISSUERS]
     }
 
-    async fn prepare_purge(&self, host: &dyn Host) -> Result<Timestamp, EngineError> {
-        retention::prepare_purge(host).await
+    fn prepare_purge<'a>(&'a self, host: &'a dyn Host) -> BoxFuture<'a, Result<Timestamp, EngineError>> {
+        Box::pin(retention::prepare_purge(host))
     }
 
-    async fn adopt_revocations(&self, host: &dyn Host) -> Result<(), EngineError> {
-        retention::adopt(host, &issuer::Issuer::all(host)?).await
+    fn adopt_revocations<'a>(&'a self, host: &'a dyn Host) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async move { retention::adopt(host, &issuer::Issuer::all(host)?).await })
     }
 }
 

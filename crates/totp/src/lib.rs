@@ -12,7 +12,7 @@ mod seed;
 mod store;
 mod url;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_engine::{
     CLOCK_SKEW_MAX, Engine, EngineError, Exposure, Host, Request, Resource, Response, Route, Table,
@@ -30,7 +30,6 @@ const FEATURE_LEVEL: u32 = 14;
 
 pub struct Totp;
 
-#[async_trait]
 impl Engine for Totp {
     fn kind(&self) -> &'static str {
         "totp"
@@ -52,8 +51,12 @@ impl Engine for Totp {
         &[store::KEYS]
     }
 
-    async fn handle(&self, host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
-        routes::dispatch(host, request).await
+    fn handle<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        request: &'a Request<'_>,
+    ) -> BoxFuture<'a, Result<Response, EngineError>> {
+        Box::pin(routes::dispatch(host, request))
     }
 
     fn exposure(

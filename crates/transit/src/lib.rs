@@ -20,7 +20,7 @@ mod store;
 mod sweep;
 mod version;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_engine::{Engine, EngineError, Exposure, Host, Request, Resource, Response, Route, Table};
 
@@ -44,7 +44,6 @@ impl Transit {
     }
 }
 
-#[async_trait]
 impl Engine for Transit {
     fn kind(&self) -> &'static str {
         "transit"
@@ -62,8 +61,12 @@ impl Engine for Transit {
         store::TABLES
     }
 
-    async fn handle(&self, host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
-        routes::dispatch(host, &self.cache, request).await
+    fn handle<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        request: &'a Request<'_>,
+    ) -> BoxFuture<'a, Result<Response, EngineError>> {
+        Box::pin(routes::dispatch(host, &self.cache, request))
     }
 
     fn exposure(
@@ -80,19 +83,33 @@ impl Engine for Transit {
         self.cache.evict_idle();
     }
 
-    async fn correct_deadline(&self, host: &dyn Host, table: &Table, name: &str) -> Result<(), EngineError> {
-        if *table == store::SWEEPS {
-            sweep::correct_deadline(host, name).await
-        } else {
-            handler::rotate::correct_deadline(host, name).await
-        }
+    fn correct_deadline<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        table: &'a Table,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async move {
+            if *table == store::SWEEPS {
+                sweep::correct_deadline(host, name).await
+            } else {
+                handler::rotate::correct_deadline(host, name).await
+            }
+        })
     }
 
-    async fn handle_deadline(&self, host: &dyn Host, table: &Table, name: &str) -> Result<(), EngineError> {
-        if *table == store::SWEEPS {
-            sweep::resume(host, name).await
-        } else {
-            handler::rotate::rotate_if_due(host, name).await
-        }
+    fn handle_deadline<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        table: &'a Table,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async move {
+            if *table == store::SWEEPS {
+                sweep::resume(host, name).await
+            } else {
+                handler::rotate::rotate_if_due(host, name).await
+            }
+        })
     }
 }

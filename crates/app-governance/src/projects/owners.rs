@@ -1,6 +1,6 @@
 //! Sets a project's owners. They are stored by ID, so a later person or group of the same name owns nothing.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::access::identity::{Assignee, Candidate, IdentityReader, Revised, RightsReader};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::auth::{AuthName, SettingKind};
@@ -14,10 +14,13 @@ use super::plan::Planner;
 use super::{OwnersChange, Projects};
 
 /// What projects need from access reviews, which are a layer above them.
-#[async_trait]
 pub trait OwnerNames: Send + Sync {
     /// Replaces the names of a directory's people with their IDs, because a stored name may have changed hands.
-    async fn replace_with_ids(&self, permit: AdminPermit, change: &mut OwnersChange) -> Result<(), AppError>;
+    fn replace_with_ids<'a>(
+        &'a self,
+        permit: AdminPermit,
+        change: &'a mut OwnersChange,
+    ) -> BoxFuture<'a, Result<(), AppError>>;
 }
 
 impl Projects {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Job, PeriodicTimer, RunsOn, report_readiness};
 use hyperion_vault_app::state::replica::Replica;
@@ -58,7 +58,6 @@ impl AccessRecording {
     }
 }
 
-#[async_trait]
 impl Job for AccessRecording {
     fn name(&self) -> &'static str {
         "access record"
@@ -69,10 +68,12 @@ impl Job for AccessRecording {
         RunsOn::EveryNode
     }
 
-    async fn round(&self) -> Duration {
-        let stored = self.stop.run_until_cancelled(self.store_due()).await.unwrap_or(Ok(()));
-        report_readiness("failed to update the access record", stored)
-            .map_or(NEW_FACTS_INTERVAL, |()| POLL_INTERVAL)
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            let stored = self.stop.run_until_cancelled(self.store_due()).await.unwrap_or(Ok(()));
+            report_readiness("failed to update the access record", stored)
+                .map_or(NEW_FACTS_INTERVAL, |()| POLL_INTERVAL)
+        })
     }
 }
 
@@ -99,7 +100,6 @@ impl AccessRecordCleanup {
     }
 }
 
-#[async_trait]
 impl Job for AccessRecordCleanup {
     fn name(&self) -> &'static str {
         "access record cleanup"
@@ -109,14 +109,17 @@ impl Job for AccessRecordCleanup {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        let mut ended = self.ended.lock().await;
-        if (self.due.is_due() || !ended.is_empty())
-            && report_readiness("failed to clean up the access record", self.step(&mut ended).await).is_none()
-        {
-            ended.clear();
-            self.due.failed();
-        }
-        if ended.is_empty() { self.due.due_in() } else { Duration::ZERO }
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            let mut ended = self.ended.lock().await;
+            if (self.due.is_due() || !ended.is_empty())
+                && report_readiness("failed to clean up the access record", self.step(&mut ended).await)
+                    .is_none()
+            {
+                ended.clear();
+                self.due.failed();
+            }
+            if ended.is_empty() { self.due.due_in() } else { Duration::ZERO }
+        })
     }
 }

@@ -1,6 +1,6 @@
 //! Asks the directories whom the names in a change of owners mean.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
 use hyperion_vault_core::policy::AdminPermit;
@@ -8,9 +8,22 @@ use hyperion_vault_core::policy::AdminPermit;
 use super::{AccessReview, Scope, SubjectKind, only};
 use crate::projects::{OwnerNames, OwnersChange};
 
-#[async_trait]
 impl OwnerNames for AccessReview {
-    async fn replace_with_ids(&self, permit: AdminPermit, change: &mut OwnersChange) -> Result<(), AppError> {
+    fn replace_with_ids<'a>(
+        &'a self,
+        permit: AdminPermit,
+        change: &'a mut OwnersChange,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(self.replace_directory_names(permit, change))
+    }
+}
+
+impl AccessReview {
+    async fn replace_directory_names(
+        &self,
+        permit: AdminPermit,
+        change: &mut OwnersChange,
+    ) -> Result<(), AppError> {
         if self.questions.logins.directories()?.is_empty() {
             return Ok(());
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Job, PeriodicTimer, RunsOn, report_readiness};
 use hyperion_vault_app::state::replica::Replica;
@@ -164,7 +164,6 @@ impl AuditAnchor {
     }
 }
 
-#[async_trait]
 impl Job for AuditAnchor {
     fn name(&self) -> &'static str {
         "audit anchor"
@@ -175,10 +174,12 @@ impl Job for AuditAnchor {
         RunsOn::EveryNode
     }
 
-    async fn round(&self) -> Duration {
-        if self.due.is_due() {
-            self.anchor_and_reschedule().await;
-        }
-        self.due.due_in()
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            if self.due.is_due() {
+                self.anchor_and_reschedule().await;
+            }
+            self.due.due_in()
+        })
     }
 }

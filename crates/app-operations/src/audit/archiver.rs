@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Job, PeriodicTimer, RunsOn, report_readiness, report_unlisted};
 use hyperion_vault_app::state::replica::Replica;
@@ -225,7 +225,6 @@ fn is_expired(oldest: &ArchiveName, next: &ArchiveName, keep_from: Timestamp, on
         && oldest.first_seq < on_disk_from
 }
 
-#[async_trait]
 impl Job for AuditArchiver {
     fn name(&self) -> &'static str {
         "audit archive"
@@ -235,29 +234,31 @@ impl Job for AuditArchiver {
         RunsOn::EveryNode
     }
 
-    async fn round(&self) -> Duration {
-        let active_from = self.audit_log.active_from();
-        if !self.timer.is_due() && active_from == self.attempted_before.load(Ordering::Relaxed) {
-            return POLL_INTERVAL;
-        }
-        let Some(own) = report_readiness("audit segments cannot be archived yet", self.own_log()) else {
-            return POLL_INTERVAL;
-        };
-        self.attempted_before.store(active_from, Ordering::Relaxed);
-        let Some(done) = self.stop.run_until_cancelled(self.catch_up(own.as_ref())).await else {
-            return POLL_INTERVAL;
-        };
-        self.update(|state| {
-            state.is_attempted = true;
-            state.error = done.as_ref().err().map(ToString::to_string);
-        });
-        let done = done.map_err(|error| AppError::unavailable(self.archive.store.location(), error));
-        // The archive's state has the failure, and gives it a problem of its own.
-        match report_unlisted(FAILED, done) {
-            Some(()) => self.timer.succeeded(),
-            None => self.timer.failed(),
-        }
-        POLL_INTERVAL
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            let active_from = self.audit_log.active_from();
+            if !self.timer.is_due() && active_from == self.attempted_before.load(Ordering::Relaxed) {
+                return POLL_INTERVAL;
+            }
+            let Some(own) = report_readiness("audit segments cannot be archived yet", self.own_log()) else {
+                return POLL_INTERVAL;
+            };
+            self.attempted_before.store(active_from, Ordering::Relaxed);
+            let Some(done) = self.stop.run_until_cancelled(self.catch_up(own.as_ref())).await else {
+                return POLL_INTERVAL;
+            };
+            self.update(|state| {
+                state.is_attempted = true;
+                state.error = done.as_ref().err().map(ToString::to_string);
+            });
+            let done = done.map_err(|error| AppError::unavailable(self.archive.store.location(), error));
+            // The archive's state has the failure, and gives it a problem of its own.
+            match report_unlisted(FAILED, done) {
+                Some(()) => self.timer.succeeded(),
+                None => self.timer.failed(),
+            }
+            POLL_INTERVAL
+        })
     }
 }
 

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::cluster_settings::ClusterSettings;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Job, RunsOn, report};
@@ -200,7 +200,6 @@ fn warnings(request: &DeviceRequest) -> Vec<String> {
     warnings
 }
 
-#[async_trait]
 impl Job for AuditDevices {
     fn name(&self) -> &'static str {
         "audit devices"
@@ -210,15 +209,19 @@ impl Job for AuditDevices {
         RunsOn::EveryNode
     }
 
-    async fn round(&self) -> Duration {
-        report("failed to update the audit devices", self.sync());
-        SYNC_INTERVAL
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            report("failed to update the audit devices", self.sync());
+            SYNC_INTERVAL
+        })
     }
 
     /// A device that was enabled just before shutdown must get the last records too.
-    async fn run_queued(&self, term: &CancellationToken) {
-        term.cancelled().await;
-        self.round().await;
+    fn run_queued<'a>(&'a self, term: &'a CancellationToken) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            term.cancelled().await;
+            self.round().await;
+        })
     }
 }
 
@@ -228,7 +231,6 @@ pub struct DeviceProblems {
     pub node_id: u64,
 }
 
-#[async_trait]
 impl Source for DeviceProblems {
     fn name(&self) -> &'static str {
         "audit devices"
@@ -238,27 +240,34 @@ impl Source for DeviceProblems {
         Scope::Node
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        findings.unchecked(|_| !self.audit_log.has_tried_devices());
-        let faults = self.audit_log.device_faults();
-        if faults.is_empty() {
-            return Ok(());
-        }
-        let causes: Vec<_> =
-            faults.iter().map(|(name, fault)| format!("The device {name}/ {fault}")).collect();
-        let fix = if faults.iter().all(|(_, fault)| matches!(fault, DeviceFault::Missed(_))) {
-            "Take the missing records from the built-in log or its archive. Then disable the device and enable it again."
-        } else {
-            "Remove the cause, or disable the device. The node catches up by itself, as long as the built-in log has \
-             the records."
-        };
-        findings.add(Problem::new(
-            Code::AuditDeviceFailing,
-            Subject::Node(self.node_id),
-            now,
-            causes.join(". "),
-            fix,
-        ));
-        Ok(())
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            findings.unchecked(|_| !self.audit_log.has_tried_devices());
+            let faults = self.audit_log.device_faults();
+            if faults.is_empty() {
+                return Ok(());
+            }
+            let causes: Vec<_> =
+                faults.iter().map(|(name, fault)| format!("The device {name}/ {fault}")).collect();
+            let fix = if faults.iter().all(|(_, fault)| matches!(fault, DeviceFault::Missed(_))) {
+                "Take the missing records from the built-in log or its archive. Then disable the device \
+                 and enable it again."
+            } else {
+                "Remove the cause, or disable the device. The node catches up by itself, as long as the \
+                 built-in log has the records."
+            };
+            findings.add(Problem::new(
+                Code::AuditDeviceFailing,
+                Subject::Node(self.node_id),
+                now,
+                causes.join(". "),
+                fix,
+            ));
+            Ok(())
+        })
     }
 }

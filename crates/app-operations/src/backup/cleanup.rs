@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Agenda, Job, RunsOn, report};
 use hyperion_vault_app::ports::View;
@@ -23,7 +23,6 @@ pub struct RestoreCleanup {
     pub replica: Arc<Replica>,
 }
 
-#[async_trait]
 impl Job for RestoreCleanup {
     fn name(&self) -> &'static str {
         "restore"
@@ -33,8 +32,10 @@ impl Job for RestoreCleanup {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        report("failed to clean up after a restore", self.clean().await).unwrap_or(FAILURE_PAUSE)
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            report("failed to clean up after a restore", self.clean().await).unwrap_or(FAILURE_PAUSE)
+        })
     }
 
     fn agenda(&self, view: &View) -> Result<Agenda, AppError> {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -68,45 +68,52 @@ impl BackupDirectory {
     }
 }
 
-#[async_trait]
 impl BackupStore for BackupDirectory {
     fn location(&self) -> String {
         self.directory.display().to_string()
     }
 
-    async fn list(&self) -> Result<Vec<StoredFile>, StoreError> {
-        let directory = self.directory.clone();
-        let is_created_on_demand = self.is_created_on_demand;
-        self.blocking(CALL_TIMEOUT, move || {
-            if is_created_on_demand {
-                fs::create_dir_all(&directory)?;
-            }
-            fs::read_dir(&directory)?.map(|file| Ok(stored_file(&file?))).collect()
+    fn list(&self) -> BoxFuture<'_, Result<Vec<StoredFile>, StoreError>> {
+        Box::pin(async move {
+            let directory = self.directory.clone();
+            let is_created_on_demand = self.is_created_on_demand;
+            self.blocking(CALL_TIMEOUT, move || {
+                if is_created_on_demand {
+                    fs::create_dir_all(&directory)?;
+                }
+                fs::read_dir(&directory)?.map(|file| Ok(stored_file(&file?))).collect()
+            })
+            .await
         })
-        .await
     }
 
-    async fn put(&self, name: &str, file: SpooledBackup) -> Result<(), StoreError> {
-        let directory = self.directory.clone();
-        let path = self.directory.join(name);
-        let is_backup = self.holds_backups;
-        let bytes = file.bytes().map_err(StoreError::of)?;
-        let limit = CALL_TIMEOUT + Duration::from_secs(bytes / BYTES_PER_SECOND_MIN);
-        self.blocking(limit, move || {
-            remove_partial(&directory)?;
-            write(&directory, &path, &file, is_backup)
+    fn put<'a>(&'a self, name: &'a str, file: SpooledBackup) -> BoxFuture<'a, Result<(), StoreError>> {
+        Box::pin(async move {
+            let directory = self.directory.clone();
+            let path = self.directory.join(name);
+            let is_backup = self.holds_backups;
+            let bytes = file.bytes().map_err(StoreError::of)?;
+            let limit = CALL_TIMEOUT + Duration::from_secs(bytes / BYTES_PER_SECOND_MIN);
+            self.blocking(limit, move || {
+                remove_partial(&directory)?;
+                write(&directory, &path, &file, is_backup)
+            })
+            .await
         })
-        .await
     }
 
-    async fn get(&self, name: &str, _: &Path) -> Result<SpooledBackup, StoreError> {
-        let path = self.directory.join(name);
-        self.blocking(CALL_TIMEOUT, move || SpooledBackup::open(&path)).await
+    fn get<'a>(&'a self, name: &'a str, _: &'a Path) -> BoxFuture<'a, Result<SpooledBackup, StoreError>> {
+        Box::pin(async move {
+            let path = self.directory.join(name);
+            self.blocking(CALL_TIMEOUT, move || SpooledBackup::open(&path)).await
+        })
     }
 
-    async fn remove(&self, name: &str) -> Result<(), StoreError> {
-        let path = self.directory.join(name);
-        self.blocking(CALL_TIMEOUT, move || fs::remove_file(path)).await
+    fn remove<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), StoreError>> {
+        Box::pin(async move {
+            let path = self.directory.join(name);
+            self.blocking(CALL_TIMEOUT, move || fs::remove_file(path)).await
+        })
     }
 }
 

@@ -10,8 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Job, RunsOn, report};
 use hyperion_vault_app::problem::{Code, Facts, Findings, Problem, Scope, Source, Subject};
@@ -257,7 +256,6 @@ fn save(directory: &Path, inventories: &Inventories) -> io::Result<()> {
     Ok(())
 }
 
-#[async_trait]
 impl Job for BackupInventory {
     fn name(&self) -> &'static str {
         "backup inventory"
@@ -267,18 +265,19 @@ impl Job for BackupInventory {
         RunsOn::EveryNode
     }
 
-    async fn round(&self) -> Duration {
-        // A node that is still starting cannot tell its cluster's backups from others.
-        if self.backups.next_name().is_ok()
-            && let Some(updated) = self.stop.run_until_cancelled(self.update()).await
-        {
-            report("failed to update the inventory of backups", updated);
-        }
-        ROUND_PAUSE
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            // A node that is still starting cannot tell its cluster's backups from others.
+            if self.backups.next_name().is_ok()
+                && let Some(updated) = self.stop.run_until_cancelled(self.update()).await
+            {
+                report("failed to update the inventory of backups", updated);
+            }
+            ROUND_PAUSE
+        })
     }
 }
 
-#[async_trait]
 impl Source for BackupInventory {
     fn name(&self) -> &'static str {
         "backup inventory"
@@ -288,24 +287,31 @@ impl Source for BackupInventory {
         Scope::Node
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        let inventories = self.inventories.lock();
-        let listings = self.listings.lock();
-        for location in self.backups.stores.iter().map(|store| store.location()) {
-            let subject = Subject::BackupStore(location.clone());
-            let Some((inventory, listing)) = inventories.get(&location).zip(listings.get(&location)) else {
-                findings.unchecked(|open| open.subject == subject);
-                continue;
-            };
-            findings.extend(inventory.problem(&location, &listing.recorded));
-            // `backup_failing` names the same cause, and may be newer than the listing.
-            if let Some(error) = &listing.error
-                && self.recorded(&location)?.outcome.failure.is_none()
-            {
-                findings.failed(subject, now, format!("failed to list the earlier backups: {error}"));
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            let inventories = self.inventories.lock();
+            let listings = self.listings.lock();
+            for location in self.backups.stores.iter().map(|store| store.location()) {
+                let subject = Subject::BackupStore(location.clone());
+                let Some((inventory, listing)) = inventories.get(&location).zip(listings.get(&location))
+                else {
+                    findings.unchecked(|open| open.subject == subject);
+                    continue;
+                };
+                findings.extend(inventory.problem(&location, &listing.recorded));
+                // `backup_failing` names the same cause, and may be newer than the listing.
+                if let Some(error) = &listing.error
+                    && self.recorded(&location)?.outcome.failure.is_none()
+                {
+                    findings.failed(subject, now, format!("failed to list the earlier backups: {error}"));
+                }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     fn facts(&self) -> Facts {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Job, RunsOn, report};
 use hyperion_vault_cluster::InternalCall;
@@ -47,7 +47,6 @@ pub struct DownloadRecorder {
     pub stop: CancellationToken,
 }
 
-#[async_trait]
 impl Job for DownloadRecorder {
     fn name(&self) -> &'static str {
         "backup downloads"
@@ -57,8 +56,10 @@ impl Job for DownloadRecorder {
         RunsOn::EveryNode
     }
 
-    async fn round(&self) -> Duration {
-        self.stop.run_until_cancelled(self.record_next()).await.unwrap_or(RETRY_PAUSE)
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(
+            async move { self.stop.run_until_cancelled(self.record_next()).await.unwrap_or(RETRY_PAUSE) },
+        )
     }
 }
 

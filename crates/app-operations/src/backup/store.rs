@@ -1,35 +1,38 @@
 //! The port to a backup destination.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 
 use super::SpooledBackup;
 
 /// Storage for backups, keyed by [`BackupName`](super::BackupName).
-#[async_trait]
 pub trait BackupStore: Send + Sync + 'static {
     /// Returns the store's location for log messages.
     fn location(&self) -> String;
 
     /// Lists all files, including unrelated ones, except uploads that failed verification.
-    async fn list(&self) -> Result<Vec<StoredFile>, StoreError>;
+    fn list(&self) -> BoxFuture<'_, Result<Vec<StoredFile>, StoreError>>;
 
     /// Like [`BackupStore::list`], without the sizes.
-    async fn names(&self) -> Result<Vec<String>, StoreError> {
-        Ok(self.list().await?.into_iter().map(|file| file.name).collect())
+    fn names(&self) -> BoxFuture<'_, Result<Vec<String>, StoreError>> {
+        Box::pin(async move { Ok(self.list().await?.into_iter().map(|file| file.name).collect()) })
     }
 
     /// Stores a file atomically and durably, then reads it back to verify it.
-    async fn put(&self, name: &str, file: SpooledBackup) -> Result<(), StoreError>;
+    fn put<'a>(&'a self, name: &'a str, file: SpooledBackup) -> BoxFuture<'a, Result<(), StoreError>>;
 
     /// Opens a file. A remote store downloads it to `spool_dir`.
-    async fn get(&self, name: &str, spool_dir: &std::path::Path) -> Result<SpooledBackup, StoreError>;
+    fn get<'a>(
+        &'a self,
+        name: &'a str,
+        spool_dir: &'a std::path::Path,
+    ) -> BoxFuture<'a, Result<SpooledBackup, StoreError>>;
 
     /// Whether [`BackupStore::get`] failed only because the file must first be recalled from cold storage.
     fn is_in_cold_storage(&self, _: &StoreError) -> bool {
         false
     }
 
-    async fn remove(&self, name: &str) -> Result<(), StoreError>;
+    fn remove<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), StoreError>>;
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

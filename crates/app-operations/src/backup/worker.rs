@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{
     Agenda, Job, PeriodicTimer, RunsOn, report, report_postponed, report_readiness, report_unlisted,
@@ -79,7 +79,6 @@ impl BackupTimer {
     }
 }
 
-#[async_trait]
 impl Job for ScheduledBackup {
     fn name(&self) -> &'static str {
         "backup"
@@ -89,40 +88,8 @@ impl Job for ScheduledBackup {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        let timer = &self.next.timer;
-        let Some(now) = report_readiness("scheduled backups cannot run", self.begin_round()) else {
-            return NOT_READY_DELAY;
-        };
-        if !timer.is_due() {
-            return timer.due_in();
-        }
-        let taken = self.take_when_due(&now).await;
-        let is_transient = taken.as_ref().is_err_and(AppError::is_unavailability);
-        self.backups.report_store(&*self.store, taken.is_err() && !is_transient);
-        let mut is_recorded = false;
-        if !is_transient {
-            let recorded = self.record_outcome(taken.as_ref().err(), now.at()).await;
-            is_recorded = report("failed to record the outcome of a backup", recorded) == Some(true);
-        }
-        let taken = taken.map_err(|error| self.located(&error));
-        let next = if is_recorded && taken.is_err() {
-            report_unlisted(FAILED, taken)
-        } else {
-            report(FAILED, taken)
-        };
-        match next {
-            Some(next) if self.next.awaits_backfill.load(Ordering::Relaxed) => {
-                timer.due_after(next.min(BACKFILL_POLL))
-            }
-            Some(next) => timer.due_after(next),
-            None if is_transient => timer.due_after(NOT_READY_DELAY),
-            None => {
-                self.metrics.record_backup(false);
-                timer.failed();
-            }
-        }
-        timer.due_in()
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(self.run_round())
     }
 
     fn agenda(&self, view: &View) -> Result<Agenda, AppError> {
@@ -283,5 +250,41 @@ impl ScheduledBackup {
             removed = removed.and(self.store.remove(&name).await);
         }
         removed
+    }
+
+    async fn run_round(&self) -> Duration {
+        let timer = &self.next.timer;
+        let Some(now) = report_readiness("scheduled backups cannot run", self.begin_round()) else {
+            return NOT_READY_DELAY;
+        };
+        if !timer.is_due() {
+            return timer.due_in();
+        }
+        let taken = self.take_when_due(&now).await;
+        let is_transient = taken.as_ref().is_err_and(AppError::is_unavailability);
+        self.backups.report_store(&*self.store, taken.is_err() && !is_transient);
+        let mut is_recorded = false;
+        if !is_transient {
+            let recorded = self.record_outcome(taken.as_ref().err(), now.at()).await;
+            is_recorded = report("failed to record the outcome of a backup", recorded) == Some(true);
+        }
+        let taken = taken.map_err(|error| self.located(&error));
+        let next = if is_recorded && taken.is_err() {
+            report_unlisted(FAILED, taken)
+        } else {
+            report(FAILED, taken)
+        };
+        match next {
+            Some(next) if self.next.awaits_backfill.load(Ordering::Relaxed) => {
+                timer.due_after(next.min(BACKFILL_POLL))
+            }
+            Some(next) => timer.due_after(next),
+            None if is_transient => timer.due_after(NOT_READY_DELAY),
+            None => {
+                self.metrics.record_backup(false);
+                timer.failed();
+            }
+        }
+        timer.due_in()
     }
 }

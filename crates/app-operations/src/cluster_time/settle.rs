@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Job, RunsOn, report};
 use hyperion_vault_app::state::replica::Replica;
@@ -18,7 +18,6 @@ pub struct SettleTime {
     pub replica: Arc<Replica>,
 }
 
-#[async_trait]
 impl Job for SettleTime {
     fn name(&self) -> &'static str {
         "settled time"
@@ -29,9 +28,11 @@ impl Job for SettleTime {
         RunsOn::EveryNode
     }
 
-    async fn round(&self) -> Duration {
-        report("failed to store the settled time", self.store().await);
-        POLL_INTERVAL
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            report("failed to store the settled time", self.store().await);
+            POLL_INTERVAL
+        })
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::jobs::{Job, RunsOn, report};
 use hyperion_vault_app::keys::branch::BranchKeyProvider;
 use hyperion_vault_app::state::replica::Replica;
@@ -36,7 +36,6 @@ impl BranchKeyLoader {
     }
 }
 
-#[async_trait]
 impl Job for BranchKeyLoader {
     fn name(&self) -> &'static str {
         "branch key loader"
@@ -46,18 +45,20 @@ impl Job for BranchKeyLoader {
         RunsOn::EveryNode
     }
 
-    async fn round(&self) -> Duration {
-        let stored = report("failed to read the branch keys", branch_keys::all(&*self.replica.view()));
-        let mut refused_at = self.refused_at.lock().await;
-        refused_at.retain(|_, at| at.elapsed() < REFUSAL_PAUSE);
-        for key in stored.unwrap_or_default() {
-            if !refused_at.contains_key(&key.id)
-                && let Err(KmsError::Misconfigured { .. } | KmsError::Tampered { .. }) =
-                    self.keys.load(&key).await
-            {
-                refused_at.insert(key.id, Instant::now());
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            let stored = report("failed to read the branch keys", branch_keys::all(&*self.replica.view()));
+            let mut refused_at = self.refused_at.lock().await;
+            refused_at.retain(|_, at| at.elapsed() < REFUSAL_PAUSE);
+            for key in stored.unwrap_or_default() {
+                if !refused_at.contains_key(&key.id)
+                    && let Err(KmsError::Misconfigured { .. } | KmsError::Tampered { .. }) =
+                        self.keys.load(&key).await
+                {
+                    refused_at.insert(key.id, Instant::now());
+                }
             }
-        }
-        self.interval
+            self.interval
+        })
     }
 }

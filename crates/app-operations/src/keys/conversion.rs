@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::failpoint::reached;
@@ -78,7 +78,6 @@ impl ConversionTimer {
     }
 }
 
-#[async_trait]
 impl Job for KeyConversion {
     fn name(&self) -> &'static str {
         "key conversion"
@@ -88,20 +87,25 @@ impl Job for KeyConversion {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        let active_key = branch_keys::active_id(&*self.replica.view()).unwrap_or_default();
-        report_readiness("branch keys are neither converted nor replaced", self.check_setting(active_key));
-        if self.timer.is_due(active_key) {
-            let result = self.stop.run_until_cancelled(self.pass()).await.unwrap_or(Ok(()));
-            match &result {
-                Ok(()) | Err(AppError::Unavailable { .. } | AppError::Unconfirmed { .. }) => {
-                    self.timer.passes.succeeded()
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            let active_key = branch_keys::active_id(&*self.replica.view()).unwrap_or_default();
+            report_readiness(
+                "branch keys are neither converted nor replaced",
+                self.check_setting(active_key),
+            );
+            if self.timer.is_due(active_key) {
+                let result = self.stop.run_until_cancelled(self.pass()).await.unwrap_or(Ok(()));
+                match &result {
+                    Ok(()) | Err(AppError::Unavailable { .. } | AppError::Unconfirmed { .. }) => {
+                        self.timer.passes.succeeded()
+                    }
+                    Err(_) => self.timer.passes.failed(),
                 }
-                Err(_) => self.timer.passes.failed(),
+                report("failed to move versions to another key", result);
             }
-            report("failed to move versions to another key", result);
-        }
-        POLL_INTERVAL
+            POLL_INTERVAL
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::jobs::{Job, RunsOn};
 use hyperion_vault_app::keys::stored::KeyOwner;
 use hyperion_vault_app::ports::KmsFinding;
@@ -29,7 +29,6 @@ pub struct KmsProbe {
     pub stop: CancellationToken,
 }
 
-#[async_trait]
 impl Job for KmsProbe {
     fn name(&self) -> &'static str {
         "KMS probe"
@@ -39,18 +38,20 @@ impl Job for KmsProbe {
         RunsOn::EveryNode
     }
 
-    async fn round(&self) -> Duration {
-        let Some((finding, cause)) = self.stop.run_until_cancelled(self.probe()).await else {
-            return INTERVAL;
-        };
-        self.sample.record_probe(cause.clone());
-        match (self.replica.can_use_kms(), cause) {
-            (true, Some(cause)) => tracing::warn!("this node cannot use the KMS: {cause}"),
-            (false, None) => tracing::info!("this node can use the KMS again"),
-            _ => {}
-        }
-        self.replica.report_kms(finding);
-        INTERVAL
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            let Some((finding, cause)) = self.stop.run_until_cancelled(self.probe()).await else {
+                return INTERVAL;
+            };
+            self.sample.record_probe(cause.clone());
+            match (self.replica.can_use_kms(), cause) {
+                (true, Some(cause)) => tracing::warn!("this node cannot use the KMS: {cause}"),
+                (false, None) => tracing::info!("this node can use the KMS again"),
+                _ => {}
+            }
+            self.replica.report_kms(finding);
+            INTERVAL
+        })
     }
 }
 

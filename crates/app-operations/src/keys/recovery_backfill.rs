@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Job, PeriodicTimer, RunsOn, report};
@@ -54,7 +54,6 @@ impl Default for BackfillTimer {
     }
 }
 
-#[async_trait]
 impl Job for RecoveryBackfill {
     fn name(&self) -> &'static str {
         "recovery backfill"
@@ -64,20 +63,22 @@ impl Job for RecoveryBackfill {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        let timer = &self.timer.0;
-        if timer.is_due() {
-            let result = self.stop.run_until_cancelled(self.run_if_needed()).await.unwrap_or(Ok(()));
-            match &result {
-                // Leadership may have moved, so the next attempt can succeed soon.
-                Ok(()) | Err(AppError::Unavailable { .. } | AppError::Unconfirmed { .. }) => {
-                    timer.succeeded()
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            let timer = &self.timer.0;
+            if timer.is_due() {
+                let result = self.stop.run_until_cancelled(self.run_if_needed()).await.unwrap_or(Ok(()));
+                match &result {
+                    // Leadership may have moved, so the next attempt can succeed soon.
+                    Ok(()) | Err(AppError::Unavailable { .. } | AppError::Unconfirmed { .. }) => {
+                        timer.succeeded()
+                    }
+                    Err(_) => timer.failed(),
                 }
-                Err(_) => timer.failed(),
+                report("recovery backfill is incomplete", result);
             }
-            report("recovery backfill is incomplete", result);
-        }
-        timer.due_in()
+            timer.due_in()
+        })
     }
 }
 

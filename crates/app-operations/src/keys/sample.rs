@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::jobs::{Job, RunsOn};
 use hyperion_vault_app::keys::stored::{KeyOwner, cluster_keys};
 use hyperion_vault_app::state::replica::Replica;
@@ -173,7 +173,6 @@ fn decode_owner(text: &str) -> Option<KeyOwner> {
     })
 }
 
-#[async_trait]
 impl Job for KeySample {
     fn name(&self) -> &'static str {
         "key sample"
@@ -183,18 +182,20 @@ impl Job for KeySample {
         RunsOn::EveryNode
     }
 
-    async fn round(&self) -> Duration {
-        let left = self.state.lock().due_at.saturating_duration_since(Instant::now());
-        if !left.is_zero() {
-            return left;
-        }
-        // The rows of a node that is catching up can be under a version that has been retired since.
-        if self.replica.check_can_initialize().is_ok()
-            && let Err(fault) = self.test_next().await
-        {
-            tracing::error!(%fault, "failed to sample the stored keys");
-        }
-        self.state.lock().due_at = Instant::now() + INTERVAL;
-        INTERVAL
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            let left = self.state.lock().due_at.saturating_duration_since(Instant::now());
+            if !left.is_zero() {
+                return left;
+            }
+            // The rows of a node that is catching up can be under a version that has been retired since.
+            if self.replica.check_can_initialize().is_ok()
+                && let Err(fault) = self.test_next().await
+            {
+                tracing::error!(%fault, "failed to sample the stored keys");
+            }
+            self.state.lock().due_at = Instant::now() + INTERVAL;
+            INTERVAL
+        })
     }
 }

@@ -1,6 +1,6 @@
 //! Lists dead destinations, gaps and the pause as problems.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject};
 use hyperion_vault_core::state::table::engine_state;
@@ -17,7 +17,6 @@ const REPAIR: &str = "Repair the receiver, or change the URL with `notify add --
 const ACKNOWLEDGE: &str =
     "Look up what was missed in the audit log. Then send a test, which acknowledges the gap.";
 
-#[async_trait]
 impl Source for Notifications {
     fn name(&self) -> &'static str {
         "notifications"
@@ -27,31 +26,39 @@ impl Source for Notifications {
         Scope::State
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        let view = self.replica.view();
-        let names = store::names(&*view)?;
-        if let Some(since) = engine_state::paused_since(&*view)?.filter(|_| !names.is_empty()) {
-            let paused = Problem::new(Code::NotificationsPaused, Subject::Cluster, since, RESTORED, RESUME);
-            findings.add(paused.with_command(&["lease", "resume"]));
-            findings.unchecked(|open| names.iter().any(|name| open.subject.name() == name.as_str()));
-            return Ok(());
-        }
-        for name in names {
-            let mut add = |code, since, cause: &str, fix: &str, verb: &str| {
-                let problem = Problem::new(code, Subject::Destination(name.to_string()), since, cause, fix);
-                findings.add(problem.with_command(&["notify", verb, name.as_str()]));
-            };
-            let Some(row) = self.find(&*view, &name)? else {
-                add(Code::NotificationsFailing, now, ALTERED, ADD_AGAIN, "remove");
-                continue;
-            };
-            if let Some(failure) = &row.destination.progress.failure {
-                add(Code::NotificationsFailing, failure.since, &failure.cause, REPAIR, "test");
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            let view = self.replica.view();
+            let names = store::names(&*view)?;
+            if let Some(since) = engine_state::paused_since(&*view)?.filter(|_| !names.is_empty()) {
+                let paused =
+                    Problem::new(Code::NotificationsPaused, Subject::Cluster, since, RESTORED, RESUME);
+                findings.add(paused.with_command(&["lease", "resume"]));
+                findings.unchecked(|open| names.iter().any(|name| open.subject.name() == name.as_str()));
+                return Ok(());
             }
-            if let Some(gap) = &row.destination.progress.gap {
-                add(Code::NotificationsLost, gap.since, &gap.cause, ACKNOWLEDGE, "test");
+            for name in names {
+                let mut add = |code, since, cause: &str, fix: &str, verb: &str| {
+                    let problem =
+                        Problem::new(code, Subject::Destination(name.to_string()), since, cause, fix);
+                    findings.add(problem.with_command(&["notify", verb, name.as_str()]));
+                };
+                let Some(row) = self.find(&*view, &name)? else {
+                    add(Code::NotificationsFailing, now, ALTERED, ADD_AGAIN, "remove");
+                    continue;
+                };
+                if let Some(failure) = &row.destination.progress.failure {
+                    add(Code::NotificationsFailing, failure.since, &failure.cause, REPAIR, "test");
+                }
+                if let Some(gap) = &row.destination.progress.gap {
+                    add(Code::NotificationsLost, gap.since, &gap.cause, ACKNOWLEDGE, "test");
+                }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 }

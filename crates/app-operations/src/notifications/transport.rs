@@ -2,21 +2,20 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use futures::future::BoxFuture;
 use hyperion_vault_core::notification::{Destination, Message};
 use hyperion_vault_crypto::webhook_signature;
 
 use super::Notifications;
 
 /// Sends requests to destinations. Errors quote no part of the URL or the response.
-#[async_trait]
 pub trait Transport: Send + Sync + 'static {
     fn check_url(&self, url: &str) -> Result<(), String>;
 
     /// Makes one attempt within a time limit, and follows no redirect.
-    async fn send(&self, request: Outgoing<'_>) -> Result<(), Undelivered>;
+    fn send<'a>(&'a self, request: Outgoing<'a>) -> BoxFuture<'a, Result<(), Undelivered>>;
 }
 
 pub struct Outgoing<'a> {

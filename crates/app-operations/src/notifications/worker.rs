@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Agenda, Job, RunsOn, report_readiness};
@@ -26,15 +26,13 @@ const ROUND_DELAY: Duration = Duration::from_secs(1);
 const OBSERVATION_SECS_MAX: u64 = 10;
 
 /// Supplies the current problems of the whole cluster.
-#[async_trait]
 pub trait ProblemFeed: Send + Sync + 'static {
-    async fn current(&self) -> Arc<ProblemList>;
+    fn current(&self) -> BoxFuture<'_, Arc<ProblemList>>;
 }
 
-#[async_trait]
 impl ProblemFeed for Problems {
-    async fn current(&self) -> Arc<ProblemList> {
-        self.refresh().await
+    fn current(&self) -> BoxFuture<'_, Arc<ProblemList>> {
+        Box::pin(self.refresh())
     }
 }
 
@@ -45,7 +43,6 @@ pub struct Notifier {
     observation: watch::Sender<Option<Arc<Observation>>>,
 }
 
-#[async_trait]
 impl Job for Notifier {
     fn name(&self) -> &'static str {
         "notifications"
@@ -55,19 +52,23 @@ impl Job for Notifier {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        report_readiness("failed to read the destinations of notifications", self.observe().await)
-            .unwrap_or(ROUND_DELAY)
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            report_readiness("failed to read the destinations of notifications", self.observe().await)
+                .unwrap_or(ROUND_DELAY)
+        })
     }
 
     fn agenda(&self, view: &View) -> Result<Agenda, AppError> {
         Ok(vec![store::names(&**view)?.len() as u64])
     }
 
-    async fn run_queued(&self, term: &CancellationToken) {
-        // What this node saw in an earlier term is out of date.
-        self.observation.send_replace(None);
-        term.run_until_cancelled(self.run_couriers()).await;
+    fn run_queued<'a>(&'a self, term: &'a CancellationToken) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            // What this node saw in an earlier term is out of date.
+            self.observation.send_replace(None);
+            term.run_until_cancelled(self.run_couriers()).await;
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::access::identity::{IdentityReader, RightsReader};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
@@ -39,7 +39,6 @@ struct Scan {
     found: Vec<Problem>,
 }
 
-#[async_trait]
 impl Source for AccessProblems {
     fn name(&self) -> &'static str {
         "tokens"
@@ -49,18 +48,24 @@ impl Source for AccessProblems {
         Scope::State
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        let view = self.replica.view();
-        let occasion = (meta::settings_revision(&*view)?, now.as_unix_ms() / SCAN_PERIOD_MS);
-        let known = self.scanned.lock().clone().filter(|scan| scan.occasion == occasion);
-        if let Some(scan) = known {
-            findings.extend(scan.found);
-            return Ok(());
-        }
-        let found = self.scan(&view, now).await?;
-        *self.scanned.lock() = Some(Scan { occasion, found: found.clone() });
-        findings.extend(found);
-        Ok(())
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            let view = self.replica.view();
+            let occasion = (meta::settings_revision(&*view)?, now.as_unix_ms() / SCAN_PERIOD_MS);
+            let known = self.scanned.lock().clone().filter(|scan| scan.occasion == occasion);
+            if let Some(scan) = known {
+                findings.extend(scan.found);
+                return Ok(());
+            }
+            let found = self.scan(&view, now).await?;
+            *self.scanned.lock() = Some(Scan { occasion, found: found.clone() });
+            findings.extend(found);
+            Ok(())
+        })
     }
 }
 
@@ -134,7 +139,6 @@ fn expiring(token: &Token, now: Timestamp) -> Option<Problem> {
 
 pub struct QuotaProblems(pub Arc<Replica>);
 
-#[async_trait]
 impl Source for QuotaProblems {
     fn name(&self) -> &'static str {
         "quotas"
@@ -144,7 +148,17 @@ impl Source for QuotaProblems {
         Scope::State
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move { self.find_nearly_used(now, findings) })
+    }
+}
+
+impl QuotaProblems {
+    fn find_nearly_used(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
         let view = self.0.view();
         let mut add = |resource: Resource, owner: Option<String>, (used, limit): (u64, u64), unit: &str| {
             if used.saturating_mul(100) > limit.saturating_mul(USED_PERCENT_MAX) {

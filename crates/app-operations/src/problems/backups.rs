@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject, date};
 use hyperion_vault_app::state::replica::Replica;
@@ -30,7 +30,6 @@ pub struct BackupProblems {
     pub started_at: Instant,
 }
 
-#[async_trait]
 impl Source for BackupProblems {
     fn name(&self) -> &'static str {
         "backups"
@@ -40,30 +39,37 @@ impl Source for BackupProblems {
         Scope::State
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        // Read before the view, so that a download that is being recorded is in one of them.
-        let just_downloaded_at = self.backups.unrecorded_download();
-        let view = self.replica.view();
-        // Until the upgrade is complete, no outcome is recorded, and a failure is listed as that of a job.
-        if meta::feature_level(&*view)? < HEALTH_SINCE {
-            return Ok(());
-        }
-        let mut outcomes = health::backup_outcomes(&*view)?;
-        outcomes.downloaded_at = outcomes.downloaded_at.max(just_downloaded_at);
-        let present = now.min(self.replica.present_time());
-        if self.stores.is_empty() {
-            findings.extend(unscheduled(&outcomes, present));
-            return Ok(());
-        }
-        let has_data = self.backups.has_data()?;
-        for store in &self.stores {
-            findings.extend(self.scheduled(store, &outcomes, has_data, present));
-            // The first backup is due from this node's start, which a restart must not postpone.
-            if has_data && outcomes.of_store(store).is_none_or(|outcome| outcome.newest_at.is_none()) {
-                findings.unchecked(|open| open.code == Code::BackupOverdue && open.subject.name() == *store);
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            // Read before the view, so that a download that is being recorded is in one of them.
+            let just_downloaded_at = self.backups.unrecorded_download();
+            let view = self.replica.view();
+            // Until the upgrade is complete, no outcome is recorded, and a failure is listed as that of a job.
+            if meta::feature_level(&*view)? < HEALTH_SINCE {
+                return Ok(());
             }
-        }
-        Ok(())
+            let mut outcomes = health::backup_outcomes(&*view)?;
+            outcomes.downloaded_at = outcomes.downloaded_at.max(just_downloaded_at);
+            let present = now.min(self.replica.present_time());
+            if self.stores.is_empty() {
+                findings.extend(unscheduled(&outcomes, present));
+                return Ok(());
+            }
+            let has_data = self.backups.has_data()?;
+            for store in &self.stores {
+                findings.extend(self.scheduled(store, &outcomes, has_data, present));
+                // The first backup is due from this node's start, which a restart must not postpone.
+                if has_data && outcomes.of_store(store).is_none_or(|outcome| outcome.newest_at.is_none()) {
+                    findings
+                        .unchecked(|open| open.code == Code::BackupOverdue && open.subject.name() == *store);
+                }
+            }
+            Ok(())
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{JobFailure, JobOutcomes, RunsOn};
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject};
@@ -23,7 +23,6 @@ pub struct JobProblems {
     pub key_sample: Arc<KeySample>,
 }
 
-#[async_trait]
 impl Source for JobProblems {
     fn name(&self) -> &'static str {
         match self.runs_on {
@@ -39,26 +38,33 @@ impl Source for JobProblems {
         }
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        let mut jobs =
-            BTreeMap::from_iter(findings.open().iter().map(|open| (open.subject.name(), open.clone())));
-        for (job, open) in &mut jobs {
-            open.memo.retain(|task| !self.outcomes.has_recovered(job, task));
-        }
-        // In reverse, so that a job's first failure gives the cause.
-        for JobFailure { job, task, since, cause, .. } in self.failing().into_iter().rev() {
-            let mut memo = jobs.remove(job).map(|open| open.memo).unwrap_or_default();
-            if !memo.iter().any(|known| known == task) {
-                memo.push(task.to_owned());
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            let mut jobs =
+                BTreeMap::from_iter(findings.open().iter().map(|open| (open.subject.name(), open.clone())));
+            for (job, open) in &mut jobs {
+                open.memo.retain(|task| !self.outcomes.has_recovered(job, task));
             }
-            let cause = format!("{task} on node {}: {cause}", self.node);
-            let fix = "Remove the cause. The job tries again by itself.";
-            let subject = Subject::Job(job.to_owned());
-            let problem = Problem::new(Code::JobFailing, subject, before(now, since.elapsed()), cause, fix);
-            jobs.insert(job.to_owned(), Problem { memo, ..problem });
-        }
-        findings.extend(jobs.into_values().filter(|problem| !problem.memo.is_empty()));
-        Ok(())
+            // In reverse, so that a job's first failure gives the cause.
+            for JobFailure { job, task, since, cause, .. } in self.failing().into_iter().rev() {
+                let mut memo = jobs.remove(job).map(|open| open.memo).unwrap_or_default();
+                if !memo.iter().any(|known| known == task) {
+                    memo.push(task.to_owned());
+                }
+                let cause = format!("{task} on node {}: {cause}", self.node);
+                let fix = "Remove the cause. The job tries again by itself.";
+                let subject = Subject::Job(job.to_owned());
+                let problem =
+                    Problem::new(Code::JobFailing, subject, before(now, since.elapsed()), cause, fix);
+                jobs.insert(job.to_owned(), Problem { memo, ..problem });
+            }
+            findings.extend(jobs.into_values().filter(|problem| !problem.memo.is_empty()));
+            Ok(())
+        })
     }
 }
 

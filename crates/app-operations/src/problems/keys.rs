@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::keys::recovery::{Coverage, RecoveryKeys};
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject};
@@ -16,7 +16,6 @@ pub struct KeyProblems {
     pub recovery: Option<Arc<RecoveryKeys>>,
 }
 
-#[async_trait]
 impl Source for KeyProblems {
     fn name(&self) -> &'static str {
         "stored keys"
@@ -26,10 +25,16 @@ impl Source for KeyProblems {
         Scope::State
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        findings.extend(self.recovery(now)?);
-        findings.extend(self.rewrap()?);
-        Ok(())
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            findings.extend(self.recovery(now)?);
+            findings.extend(self.rewrap()?);
+            Ok(())
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::{ClusterStatus, MemberStatus, Membership};
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject};
@@ -24,7 +24,6 @@ pub struct MemberProblems {
     pub membership: Arc<dyn Membership>,
 }
 
-#[async_trait]
 impl Source for MemberProblems {
     fn name(&self) -> &'static str {
         "members"
@@ -34,31 +33,38 @@ impl Source for MemberProblems {
         Scope::Peers
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        let status = self.membership.status();
-        findings.extend(self.sees_commits_fail(&status).then(|| self.commits_failing(&status, now)));
-        if status.members.iter().filter(|member| member.voter).count() == 2 {
-            let cause = "it has two voters, so writes stop if either one fails";
-            let fix = "Start a third node, and add it with `cluster add`.";
-            findings.add(
-                Problem::new(Code::TwoVoters, Subject::Cluster, now, cause, fix).with_command(CLUSTER_STATUS),
-            );
-        }
-        for member in &status.members {
-            if status.members.len() > 1 {
-                findings.unchecked(|open| {
-                    open.subject == Subject::Node(member.node_id) && is_unknown(open.code, member)
-                });
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            let status = self.membership.status();
+            findings.extend(self.sees_commits_fail(&status).then(|| self.commits_failing(&status, now)));
+            if status.members.iter().filter(|member| member.voter).count() == 2 {
+                let cause = "it has two voters, so writes stop if either one fails";
+                let fix = "Start a third node, and add it with `cluster add`.";
+                findings.add(
+                    Problem::new(Code::TwoVoters, Subject::Cluster, now, cause, fix)
+                        .with_command(CLUSTER_STATUS),
+                );
             }
-            if member.is_expected {
-                findings.add(not_joined(member, now));
-            } else if member.reachable {
-                findings.extend(Self::of_reachable(member, now));
-            } else {
-                findings.add(self.unreachable(member, &status, now));
+            for member in &status.members {
+                if status.members.len() > 1 {
+                    findings.unchecked(|open| {
+                        open.subject == Subject::Node(member.node_id) && is_unknown(open.code, member)
+                    });
+                }
+                if member.is_expected {
+                    findings.add(not_joined(member, now));
+                } else if member.reachable {
+                    findings.extend(Self::of_reachable(member, now));
+                } else {
+                    findings.add(self.unreachable(member, &status, now));
+                }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 }
 
@@ -150,7 +156,6 @@ pub struct SlowLinks {
     pub membership: Arc<dyn Membership>,
 }
 
-#[async_trait]
 impl Source for SlowLinks {
     fn name(&self) -> &'static str {
         "links"
@@ -160,23 +165,29 @@ impl Source for SlowLinks {
         Scope::Node
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        for member in self.membership.status().members.iter().filter(|member| !member.is_expected) {
-            let subject = Subject::Node(member.node_id);
-            match member.round_trip.map(|time| time.as_millis()) {
-                None => findings.unchecked(|open| open.subject == subject),
-                Some(..=ROUND_TRIP_MS_MAX) => {}
-                Some(ms) => {
-                    let cause = format!(
-                        "the round trip from node {} takes {ms} ms, and 200 ms are supported",
-                        self.node
-                    );
-                    let fix = "Check the link and the load on both nodes.";
-                    findings.add(Problem::new(Code::SlowLink, subject, now, cause, fix));
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            for member in self.membership.status().members.iter().filter(|member| !member.is_expected) {
+                let subject = Subject::Node(member.node_id);
+                match member.round_trip.map(|time| time.as_millis()) {
+                    None => findings.unchecked(|open| open.subject == subject),
+                    Some(..=ROUND_TRIP_MS_MAX) => {}
+                    Some(ms) => {
+                        let cause = format!(
+                            "the round trip from node {} takes {ms} ms, and 200 ms are supported",
+                            self.node
+                        );
+                        let fix = "Check the link and the load on both nodes.";
+                        findings.add(Problem::new(Code::SlowLink, subject, now, cause, fix));
+                    }
                 }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 }
 

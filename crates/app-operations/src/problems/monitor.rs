@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Job, RunsOn, report_unlisted};
 use tokio::time::{Instant, timeout};
@@ -28,7 +28,6 @@ impl ProblemMonitor {
     }
 }
 
-#[async_trait]
 impl Job for ProblemMonitor {
     fn name(&self) -> &'static str {
         "problems"
@@ -38,23 +37,27 @@ impl Job for ProblemMonitor {
         RunsOn::EveryNode
     }
 
-    async fn round(&self) -> Duration {
-        if !self.problems.has_started() && self.created_at.elapsed() < INTERVAL {
-            return STARTUP_POLL;
-        }
-        self.stop.run_until_cancelled(self.problems.refresh()).await;
-        INTERVAL
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            if !self.problems.has_started() && self.created_at.elapsed() < INTERVAL {
+                return STARTUP_POLL;
+            }
+            self.stop.run_until_cancelled(self.problems.refresh()).await;
+            INTERVAL
+        })
     }
 
-    async fn run_queued(&self, term: &CancellationToken) {
-        while let Some(result) = term.run_until_cancelled(self.problems.record_next_check()).await {
-            // An election is no failure, and the next check brings another attempt.
-            if !result.as_ref().is_err_and(AppError::is_unavailability) {
-                report_unlisted("failed to record the open problems", result);
+    fn run_queued<'a>(&'a self, term: &'a CancellationToken) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            while let Some(result) = term.run_until_cancelled(self.problems.record_next_check()).await {
+                // An election is no failure, and the next check brings another attempt.
+                if !result.as_ref().is_err_and(AppError::is_unavailability) {
+                    report_unlisted("failed to record the open problems", result);
+                }
             }
-        }
-        if !matches!(timeout(SHUTDOWN_WAIT, self.problems.record_own()).await, Ok(Ok(()))) {
-            tracing::debug!("stopping without a last record of the open problems");
-        }
+            if !matches!(timeout(SHUTDOWN_WAIT, self.problems.record_own()).await, Ok(Ok(()))) {
+                tracing::debug!("stopping without a last record of the open problems");
+            }
+        })
     }
 }

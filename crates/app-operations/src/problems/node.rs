@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject};
 use hyperion_vault_app::state::grants::GrantVerifier;
@@ -42,7 +42,6 @@ pub struct NodeProblems {
     pub key_sample: Arc<KeySample>,
 }
 
-#[async_trait]
 impl Source for NodeProblems {
     fn name(&self) -> &'static str {
         "node"
@@ -52,20 +51,27 @@ impl Source for NodeProblems {
         Scope::Node
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        findings.extend(self.startup(now).into_iter().chain(self.disk_space(now)));
-        findings.extend(
-            self.audit_log.health().err().map(|error| audit_failing(self.node, &error.to_string(), now)),
-        );
-        let is_unmeasured = self.audit_log.stats().groups == 0 && self.audit_log.free_bytes() == u64::MAX;
-        findings
-            .unchecked(|open| is_unmeasured && matches!(open.code, Code::DiskSpaceLow | Code::AuditFailing));
-        self.compaction(now, findings);
-        self.keys(now, findings);
-        self.broken_log(now, findings);
-        self.lost_log(now, findings);
-        self.altered_records(now, findings);
-        Ok(())
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            findings.extend(self.startup(now).into_iter().chain(self.disk_space(now)));
+            findings.extend(
+                self.audit_log.health().err().map(|error| audit_failing(self.node, &error.to_string(), now)),
+            );
+            let is_unmeasured = self.audit_log.stats().groups == 0 && self.audit_log.free_bytes() == u64::MAX;
+            findings.unchecked(|open| {
+                is_unmeasured && matches!(open.code, Code::DiskSpaceLow | Code::AuditFailing)
+            });
+            self.compaction(now, findings);
+            self.keys(now, findings);
+            self.broken_log(now, findings);
+            self.lost_log(now, findings);
+            self.altered_records(now, findings);
+            Ok(())
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject};
@@ -27,7 +27,6 @@ pub struct RotationProblems {
     pub is_enabled: bool,
 }
 
-#[async_trait]
 impl Source for RotationProblems {
     fn name(&self) -> &'static str {
         "rotations"
@@ -38,26 +37,32 @@ impl Source for RotationProblems {
     }
 
     /// A failed rotation is retried within [`RETRY_AFTER_MS_MAX`], so only the start of the index is read.
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        let view = self.replica.view();
-        let pause = Pause::find(&*view, self.is_enabled)?;
-        findings.extend(self.time_ahead(now)?);
-        findings.unchecked(|open| !matches!(self.has_recovered(&*view, open, now), Ok(true)));
-        let mut schedule = Scan::new(|last, limit| rotation_due::page(&*view, last, limit)).small_pages();
-        while let Some(due) = schedule.next_yielding().await? {
-            if due.at.ms_since(now) > RETRY_AFTER_MS_MAX {
-                break;
-            }
-            match secrets::get(&*view, &due.name) {
-                Ok(Some(secret)) => findings.extend(self.problem_of(&secret, pause, now)?),
-                Ok(None) => {}
-                Err(fault) => {
-                    let Some(subject) = self.subject(&due.name)? else { continue };
-                    findings.failed(subject, now, format!("failed to check its rotation: {fault}"));
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            let view = self.replica.view();
+            let pause = Pause::find(&*view, self.is_enabled)?;
+            findings.extend(self.time_ahead(now)?);
+            findings.unchecked(|open| !matches!(self.has_recovered(&*view, open, now), Ok(true)));
+            let mut schedule = Scan::new(|last, limit| rotation_due::page(&*view, last, limit)).small_pages();
+            while let Some(due) = schedule.next_yielding().await? {
+                if due.at.ms_since(now) > RETRY_AFTER_MS_MAX {
+                    break;
+                }
+                match secrets::get(&*view, &due.name) {
+                    Ok(Some(secret)) => findings.extend(self.problem_of(&secret, pause, now)?),
+                    Ok(None) => {}
+                    Err(fault) => {
+                        let Some(subject) = self.subject(&due.name)? else { continue };
+                        findings.failed(subject, now, format!("failed to check its rotation: {fault}"));
+                    }
                 }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::{Code, Facts, Findings, Problem, Scope, Source, Subject};
 use hyperion_vault_cluster::node_list;
@@ -25,7 +25,6 @@ impl SharedSettings {
     }
 }
 
-#[async_trait]
 impl Source for SharedSettings {
     fn name(&self) -> &'static str {
         "settings"
@@ -44,30 +43,36 @@ impl Source for SharedSettings {
     }
 
     /// A peer whose release lacks a setting is left out of its comparison.
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        let peers = self.peers.lock();
-        findings.unchecked(|_| peers.values().any(Option::is_none));
-        let differing = self.values.iter().filter_map(|(name, own)| {
-            let mut nodes = BTreeMap::from([(own, BTreeSet::from([self.node]))]);
-            for (node, value) in
-                peers.iter().filter_map(|(node, values)| Some((*node, values.as_ref()?.get(name)?)))
-            {
-                nodes.entry(value).or_default().insert(node);
-            }
-            (nodes.len() > 1).then(|| {
-                let values: Vec<_> = nodes
-                    .iter()
-                    .map(|(value, nodes)| format!("{} on {}", shown(value), node_list(nodes)))
-                    .collect();
-                let cause = format!("it is {}", values.join(", but "));
-                let fix = format!(
-                    "Give {name} the same value on every node, and restart the nodes that you change."
-                );
-                Problem::new(Code::SettingsDiffer, Subject::Setting(name.clone()), now, cause, fix)
-            })
-        });
-        findings.extend(differing);
-        Ok(())
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            let peers = self.peers.lock();
+            findings.unchecked(|_| peers.values().any(Option::is_none));
+            let differing = self.values.iter().filter_map(|(name, own)| {
+                let mut nodes = BTreeMap::from([(own, BTreeSet::from([self.node]))]);
+                for (node, value) in
+                    peers.iter().filter_map(|(node, values)| Some((*node, values.as_ref()?.get(name)?)))
+                {
+                    nodes.entry(value).or_default().insert(node);
+                }
+                (nodes.len() > 1).then(|| {
+                    let values: Vec<_> = nodes
+                        .iter()
+                        .map(|(value, nodes)| format!("{} on {}", shown(value), node_list(nodes)))
+                        .collect();
+                    let cause = format!("it is {}", values.join(", but "));
+                    let fix = format!(
+                        "Give {name} the same value on every node, and restart the nodes that you change."
+                    );
+                    Problem::new(Code::SettingsDiffer, Subject::Setting(name.clone()), now, cause, fix)
+                })
+            });
+            findings.extend(differing);
+            Ok(())
+        })
     }
 }
 

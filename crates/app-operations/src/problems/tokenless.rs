@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::access::tokenless_reads::has_policies;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject};
@@ -24,7 +24,6 @@ const FIX: &str = "Set VAULT_READ_AUTH=token on every node to enforce them.";
 /// Registered on a node that serves reads without a token.
 pub struct TokenlessReads(pub Arc<Replica>);
 
-#[async_trait]
 impl Source for TokenlessReads {
     fn name(&self) -> &'static str {
         "tokenless reads"
@@ -34,17 +33,23 @@ impl Source for TokenlessReads {
         Scope::Node
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        // A node that has not caught up would not know that the risk was accepted.
-        if self.0.check_prepared().is_err() {
-            findings.unchecked(|_| true);
-            return Ok(());
-        }
-        let view = self.0.view();
-        if has_policies(&self.0)? || has_reading_role(&*view)? || has_project(&*view)? {
-            findings.add(Problem::new(Code::TokenlessReads, Subject::Cluster, now, CAUSE, FIX));
-        }
-        Ok(())
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            // A node that has not caught up would not know that the risk was accepted.
+            if self.0.check_prepared().is_err() {
+                findings.unchecked(|_| true);
+                return Ok(());
+            }
+            let view = self.0.view();
+            if has_policies(&self.0)? || has_reading_role(&*view)? || has_project(&*view)? {
+                findings.add(Problem::new(Code::TokenlessReads, Subject::Cluster, now, CAUSE, FIX));
+            }
+            Ok(())
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::access::authentication::TokenUses;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject, date};
@@ -21,7 +21,6 @@ pub struct ExpiredTokens {
     pub uses: Arc<TokenUses>,
 }
 
-#[async_trait]
 impl Source for ExpiredTokens {
     fn name(&self) -> &'static str {
         "expired tokens"
@@ -32,16 +31,23 @@ impl Source for ExpiredTokens {
     }
 
     /// A problem is dated by the expiry, which tells its token from a later one with the same name.
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        let open = findings.open().iter().filter(|open| open.code == Code::TokenExpired);
-        let open = open.filter_map(|open| Some((TokenName::parse(&open.subject.name()).ok()?, open.since)));
-        for (name, end) in BTreeMap::from_iter(open.chain(self.uses.take_expired())) {
-            match self.problem_of(&name, end, now) {
-                Ok(problem) => findings.extend(problem),
-                Err(error) => findings.failed(Subject::Token(name.to_string()), now, error.cause()),
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            let open = findings.open().iter().filter(|open| open.code == Code::TokenExpired);
+            let open =
+                open.filter_map(|open| Some((TokenName::parse(&open.subject.name()).ok()?, open.since)));
+            for (name, end) in BTreeMap::from_iter(open.chain(self.uses.take_expired())) {
+                match self.problem_of(&name, end, now) {
+                    Ok(problem) => findings.extend(problem),
+                    Err(error) => findings.failed(Subject::Token(name.to_string()), now, error.cause()),
+                }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 }
 

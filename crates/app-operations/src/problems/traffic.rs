@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject};
 use hyperion_vault_core::time::Timestamp;
@@ -83,7 +83,6 @@ impl TrafficProblems {
     }
 }
 
-#[async_trait]
 impl Source for TrafficProblems {
     fn name(&self) -> &'static str {
         "requests"
@@ -93,25 +92,40 @@ impl Source for TrafficProblems {
         Scope::Node
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        let mut samples = self.samples.lock();
-        if samples.back().is_none_or(|(at, _)| at.as_unix_ms().abs_diff(now.as_unix_ms()) >= WINDOW_MS) {
-            samples.push_back((now, (self.read)()));
-        }
-        if samples.len() > WINDOWS + 1 {
-            samples.pop_front();
-        }
-        let lasting = RULES.iter().filter(|rule| {
-            samples.iter().zip(samples.iter().skip(1)).all(|((_, start), (_, end))| (rule.holds)(start, end))
-        });
-        for rule in lasting {
-            if samples.len() > WINDOWS {
-                findings.add(Problem::new(rule.code, Subject::Node(self.node), now, rule.cause, rule.fix));
-            } else {
-                findings.unchecked(|open| open.code == rule.code);
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            let mut samples = self.samples.lock();
+            if samples.back().is_none_or(|(at, _)| at.as_unix_ms().abs_diff(now.as_unix_ms()) >= WINDOW_MS) {
+                samples.push_back((now, (self.read)()));
             }
-        }
-        Ok(())
+            if samples.len() > WINDOWS + 1 {
+                samples.pop_front();
+            }
+            let lasting = RULES.iter().filter(|rule| {
+                samples
+                    .iter()
+                    .zip(samples.iter().skip(1))
+                    .all(|((_, start), (_, end))| (rule.holds)(start, end))
+            });
+            for rule in lasting {
+                if samples.len() > WINDOWS {
+                    findings.add(Problem::new(
+                        rule.code,
+                        Subject::Node(self.node),
+                        now,
+                        rule.cause,
+                        rule.fix,
+                    ));
+                } else {
+                    findings.unchecked(|open| open.code == rule.code);
+                }
+            }
+            Ok(())
+        })
     }
 }
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Agenda, Job, RunsOn, report};
 use hyperion_vault_app::limits::removal::SMALL_BATCH_ITEMS;
@@ -44,7 +44,6 @@ struct Pass {
     retry_at: Option<Instant>,
 }
 
-#[async_trait]
 impl Job for QuotaUpkeep {
     fn name(&self) -> &'static str {
         "usage upkeep"
@@ -54,21 +53,23 @@ impl Job for QuotaUpkeep {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        let mut pass = self.pass.lock().await;
-        let stepped = self.step(&mut pass).await;
-        if stepped.is_err() {
-            pass.retry_at.get_or_insert(Instant::now() + RETRY_DELAY);
-        }
-        // A failure lasts until a whole pass has succeeded.
-        if stepped.is_err() || (pass.retry_at.is_none() && pass.resources.is_empty()) {
-            report("failed to update the usage of quotas", stepped);
-        }
-        match pass.retry_at {
-            _ if !pass.resources.is_empty() => Duration::ZERO,
-            Some(_) => RETRY_DELAY,
-            None => IDLE_DELAY,
-        }
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            let mut pass = self.pass.lock().await;
+            let stepped = self.step(&mut pass).await;
+            if stepped.is_err() {
+                pass.retry_at.get_or_insert(Instant::now() + RETRY_DELAY);
+            }
+            // A failure lasts until a whole pass has succeeded.
+            if stepped.is_err() || (pass.retry_at.is_none() && pass.resources.is_empty()) {
+                report("failed to update the usage of quotas", stepped);
+            }
+            match pass.retry_at {
+                _ if !pass.resources.is_empty() => Duration::ZERO,
+                Some(_) => RETRY_DELAY,
+                None => IDLE_DELAY,
+            }
+        })
     }
 
     fn agenda(&self, view: &View) -> Result<Agenda, AppError> {

@@ -35,7 +35,7 @@ mod verify;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_auth::Method;
 use hyperion_vault_core::auth::{AppRole, AppRoleSecretId, AuthName};
 use hyperion_vault_core::ports::Entropy;
@@ -73,13 +73,15 @@ use crate::state::grants::GrantVerifier;
 use crate::state::replica::{ChangeError, Replica};
 
 /// The certificates that secrets engines have revoked.
-#[async_trait]
 pub trait RevokedCertificates: Send + Sync {
     /// Returns those of the X.509 certificates that a mount has revoked, or that depend on a revoked CA.
-    async fn revoked_among(&self, certificates: &[&[u8]]) -> Result<Vec<Vec<u8>>, AppError>;
+    fn revoked_among<'a>(
+        &'a self,
+        certificates: &'a [&[u8]],
+    ) -> BoxFuture<'a, Result<Vec<Vec<u8>>, AppError>>;
 
     /// Whether any mount has revoked a certificate with this serial number.
-    async fn is_serial_revoked(&self, serial: &[u8]) -> Result<bool, AppError>;
+    fn is_serial_revoked<'a>(&'a self, serial: &'a [u8]) -> BoxFuture<'a, Result<bool, AppError>>;
 }
 
 /// Configures auth methods and handles logins.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
 use hyperion_vault_core::state::command::RemoveStaleTokens;
@@ -53,7 +53,6 @@ impl StaleTokens {
     }
 }
 
-#[async_trait]
 impl Job for StaleTokens {
     fn name(&self) -> &'static str {
         "stale tokens"
@@ -63,13 +62,15 @@ impl Job for StaleTokens {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        if self.poll_timer.is_due() {
-            match report("failed to remove stale tokens", self.remove().await) {
-                Some(()) => self.poll_timer.succeeded(),
-                None => self.poll_timer.failed(),
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            if self.poll_timer.is_due() {
+                match report("failed to remove stale tokens", self.remove().await) {
+                    Some(()) => self.poll_timer.succeeded(),
+                    None => self.poll_timer.failed(),
+                }
             }
-        }
-        self.poll_timer.due_in()
+            self.poll_timer.due_in()
+        })
     }
 }

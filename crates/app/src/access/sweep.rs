@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::SWEPT_ACCESS_MAX;
 use hyperion_vault_core::state::command::{SweepAccess, UsageCommand};
@@ -24,7 +24,6 @@ pub struct AccessSweep {
     pub replica: Arc<Replica>,
 }
 
-#[async_trait]
 impl Job for AccessSweep {
     fn name(&self) -> &'static str {
         "access sweep"
@@ -34,8 +33,10 @@ impl Job for AccessSweep {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        report("failed to remove expired credentials", self.sweep().await).unwrap_or(FAILURE_DELAY)
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            report("failed to remove expired credentials", self.sweep().await).unwrap_or(FAILURE_DELAY)
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::TouchTokens;
@@ -20,7 +20,6 @@ pub struct TokenUsage {
     pub uses: Arc<TokenUses>,
 }
 
-#[async_trait]
 impl Job for TokenUsage {
     fn name(&self) -> &'static str {
         "token use"
@@ -32,14 +31,18 @@ impl Job for TokenUsage {
     }
 
     /// Drops the batch if replication fails. A later use updates the timestamp.
-    async fn round(&self) -> Duration {
-        let uses = self.uses.take();
-        if !uses.is_empty()
-            && let Err(error) =
-                self.replica.propose_recorded(InternalCall, Command::TouchTokens(TouchTokens { uses })).await
-        {
-            tracing::warn!(detail = error.detail(), "failed to replicate token usage: {error}");
-        }
-        BATCH_WINDOW
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            let uses = self.uses.take();
+            if !uses.is_empty()
+                && let Err(error) = self
+                    .replica
+                    .propose_recorded(InternalCall, Command::TouchTokens(TouchTokens { uses }))
+                    .await
+            {
+                tracing::warn!(detail = error.detail(), "failed to replicate token usage: {error}");
+            }
+            BATCH_WINDOW
+        })
     }
 }

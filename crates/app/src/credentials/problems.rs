@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::table::credential_checks::CredentialCheck;
 use hyperion_vault_core::time::Timestamp;
@@ -22,7 +22,6 @@ const REPAIR: &str =
 const WAIT: &str =
     "Remove the cause, and make sure that the leader can reach the service. The vault keeps trying.";
 
-#[async_trait]
 impl Source for RestoredCredentials {
     fn name(&self) -> &'static str {
         "restored credentials"
@@ -32,29 +31,35 @@ impl Source for RestoredCredentials {
         Scope::State
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        let is_unlisted = matches!(self.listing()?, Listing::Due(_));
-        let mut checks = self.checks().await?;
-        if is_unlisted {
-            let listed = BTreeSet::from_iter(checks.iter().map(|check| check.id.clone()));
-            let unlisted = self.in_use().await?.into_iter().filter(|id| !listed.contains(id));
-            checks.extend(unlisted.map(|id| CredentialCheck {
-                id,
-                since: now,
-                is_rejected: false,
-                tried: None,
-            }));
-        }
-        // `engines_paused` says that nothing is tried.
-        if self.engines.pause()?.is_some() {
-            checks.retain(|check| check.is_rejected);
-            findings.unchecked(|open| open.code == Code::CredentialUnverified);
-        }
-        let mut result = Ok(());
-        for check in &checks {
-            result = result.and(self.problem(check).map(|problem| findings.extend(problem)));
-        }
-        result
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            let is_unlisted = matches!(self.listing()?, Listing::Due(_));
+            let mut checks = self.checks().await?;
+            if is_unlisted {
+                let listed = BTreeSet::from_iter(checks.iter().map(|check| check.id.clone()));
+                let unlisted = self.in_use().await?.into_iter().filter(|id| !listed.contains(id));
+                checks.extend(unlisted.map(|id| CredentialCheck {
+                    id,
+                    since: now,
+                    is_rejected: false,
+                    tried: None,
+                }));
+            }
+            // `engines_paused` says that nothing is tried.
+            if self.engines.pause()?.is_some() {
+                checks.retain(|check| check.is_rejected);
+                findings.unchecked(|open| open.code == Code::CredentialUnverified);
+            }
+            let mut result = Ok(());
+            for check in &checks {
+                result = result.and(self.problem(check).map(|problem| findings.extend(problem)));
+            }
+            result
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_backoff::Backoff;
 use hyperion_vault_core::state::command::CredentialStep;
 use hyperion_vault_core::state::table::credential_checks::{self, CredentialCheck, CredentialId};
@@ -37,7 +37,6 @@ pub(super) struct Attempts {
     pub cause: Option<String>,
 }
 
-#[async_trait]
 impl Job for RestoredCredentials {
     fn name(&self) -> &'static str {
         "restored credentials"
@@ -47,11 +46,13 @@ impl Job for RestoredCredentials {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        if self.replica.check_prepared().is_err() {
-            return NOT_READY_PAUSE;
-        }
-        report("failed to list the restored credentials", self.queue().await).unwrap_or(ERROR_PAUSE)
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            if self.replica.check_prepared().is_err() {
+                return NOT_READY_PAUSE;
+            }
+            report("failed to list the restored credentials", self.queue().await).unwrap_or(ERROR_PAUSE)
+        })
     }
 
     fn agenda(&self, view: &View) -> Result<Agenda, AppError> {
@@ -59,8 +60,10 @@ impl Job for RestoredCredentials {
         Ok(credential_checks::last_restore(&**view)?.into_iter().flatten().map(u64::from).collect())
     }
 
-    async fn run_queued(&self, term: &CancellationToken) {
-        self.lanes.run(term, |lane, ids| self.run_lane(lane, ids)).await;
+    fn run_queued<'a>(&'a self, term: &'a CancellationToken) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            self.lanes.run(term, |lane, ids| self.run_lane(lane, ids)).await;
+        })
     }
 }
 

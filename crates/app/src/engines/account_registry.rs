@@ -1,7 +1,7 @@
 //! Finds everything that depends on the password of a database account: rotated secrets, their login secrets, and the
 //! items of engines. It is computed from those records, so a restore or an older release cannot leave it out of date.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::AuthName;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
@@ -17,14 +17,19 @@ use crate::error::AppError;
 use crate::secrets::{ManagedAccounts, rotated_accounts, stored_username};
 use crate::state::scan::Scan;
 
-#[async_trait]
 impl ManagedAccounts for Engines {
     fn has_account_mounts(&self) -> Result<bool, AppError> {
         Ok(!self.account_mounts()?.is_empty())
     }
 
-    async fn rotates(&self, account: &DatabaseAccount, audit: &mut AuditContext) -> Result<bool, AppError> {
-        Ok(self.account_uses(account, audit).await?.iter().any(|(_, found)| found.rotates))
+    fn rotates<'a>(
+        &'a self,
+        account: &'a DatabaseAccount,
+        audit: &'a mut AuditContext,
+    ) -> BoxFuture<'a, Result<bool, AppError>> {
+        Box::pin(async move {
+            Ok(self.account_uses(account, audit).await?.iter().any(|(_, found)| found.rotates))
+        })
     }
 }
 

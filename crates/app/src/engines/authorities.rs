@@ -5,8 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use hyperion_vault_audit::{Action, AuditContext};
 use hyperion_vault_core::auth::KvMount;
 use hyperion_vault_core::state::table::restore::{self, RestoreId};
@@ -230,32 +229,38 @@ impl Engines {
     }
 }
 
-#[async_trait]
 impl RevokedCertificates for Engines {
-    async fn revoked_among(&self, certificates: &[&[u8]]) -> Result<Vec<Vec<u8>>, AppError> {
-        let mut revoked = Vec::new();
-        for engine in &self.registered {
-            let Some(authority) = engine.authority() else { continue };
-            let mounts = EngineMounts { engines: self, kind: engine.kind() };
-            let found = authority.revoked_among(&mounts, certificates, self.replica.present_time()).await;
-            revoked.extend(found.map_err(check_failed)?);
-        }
-        Ok(revoked)
+    fn revoked_among<'a>(
+        &'a self,
+        certificates: &'a [&[u8]],
+    ) -> BoxFuture<'a, Result<Vec<Vec<u8>>, AppError>> {
+        Box::pin(async move {
+            let mut revoked = Vec::new();
+            for engine in &self.registered {
+                let Some(authority) = engine.authority() else { continue };
+                let mounts = EngineMounts { engines: self, kind: engine.kind() };
+                let found = authority.revoked_among(&mounts, certificates, self.replica.present_time()).await;
+                revoked.extend(found.map_err(check_failed)?);
+            }
+            Ok(revoked)
+        })
     }
 
-    async fn is_serial_revoked(&self, serial: &[u8]) -> Result<bool, AppError> {
-        for engine in &self.registered {
-            let Some(authority) = engine.authority() else { continue };
-            let mounts = EngineMounts { engines: self, kind: engine.kind() };
-            if authority
-                .is_serial_revoked(&mounts, serial, self.replica.present_time())
-                .await
-                .map_err(check_failed)?
-            {
-                return Ok(true);
+    fn is_serial_revoked<'a>(&'a self, serial: &'a [u8]) -> BoxFuture<'a, Result<bool, AppError>> {
+        Box::pin(async move {
+            for engine in &self.registered {
+                let Some(authority) = engine.authority() else { continue };
+                let mounts = EngineMounts { engines: self, kind: engine.kind() };
+                if authority
+                    .is_serial_revoked(&mounts, serial, self.replica.present_time())
+                    .await
+                    .map_err(check_failed)?
+                {
+                    return Ok(true);
+                }
             }
-        }
-        Ok(false)
+            Ok(false)
+        })
     }
 }
 
@@ -305,7 +310,6 @@ impl AuthorityUpkeep {
     }
 }
 
-#[async_trait]
 impl Job for AuthorityUpkeep {
     fn name(&self) -> &'static str {
         "certificate authorities"
@@ -315,12 +319,14 @@ impl Job for AuthorityUpkeep {
         RunsOn::EveryNode
     }
 
-    async fn round(&self) -> Duration {
-        if self.engines.replica.check_prepared().is_ok()
-            && report("failed to maintain a certificate authority", self.run().await).is_none()
-        {
-            return ERROR_PAUSE;
-        }
-        ROUND_PAUSE
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            if self.engines.replica.check_prepared().is_ok()
+                && report("failed to maintain a certificate authority", self.run().await).is_none()
+            {
+                return ERROR_PAUSE;
+            }
+            ROUND_PAUSE
+        })
     }
 }

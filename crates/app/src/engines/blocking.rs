@@ -46,8 +46,8 @@ impl BlockingJobs {
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use async_trait::async_trait;
     use futures::FutureExt;
+    use futures::future::BoxFuture;
 
     use super::*;
 
@@ -55,11 +55,14 @@ mod tests {
     #[derive(Default)]
     struct Stalled(AtomicUsize);
 
-    #[async_trait]
     impl BlockingExecutor for Stalled {
-        async fn run(&self, _job: Box<dyn FnOnce() + Send>) {
-            self.0.fetch_add(1, Ordering::Relaxed);
-            std::future::pending().await
+        fn run(&self, job: Box<dyn FnOnce() + Send>) -> BoxFuture<'_, ()> {
+            Box::pin(async move {
+                // Like a real executor, it keeps the job for as long as the call lasts.
+                let _job = job;
+                self.0.fetch_add(1, Ordering::Relaxed);
+                std::future::pending().await
+            })
         }
     }
 

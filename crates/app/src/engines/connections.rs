@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_engine::{CallOutcome, EngineError, OutsideService};
 
@@ -37,7 +37,6 @@ impl Engines {
     }
 }
 
-#[async_trait]
 impl Caller for Engines {
     type Id = RowId;
 
@@ -79,11 +78,16 @@ impl Caller for Engines {
         Problem::new(code, subject, since, cause, fix).with_command(&["read", path.trim_start_matches('/')])
     }
 
-    async fn probe(&self, (mount, _, connection): &RowId) -> Result<CallOutcome, AppError> {
-        let (host, service) = self.open_service(mount).await?;
-        match service.probe(&host, connection).await {
-            Err(EngineError::External(cause)) => Ok(CallOutcome::Unavailable(cause)),
-            probed => probed.map_err(|error| host.app_error(error)),
-        }
+    fn probe<'a>(
+        &'a self,
+        (mount, _, connection): &'a RowId,
+    ) -> BoxFuture<'a, Result<CallOutcome, AppError>> {
+        Box::pin(async move {
+            let (host, service) = self.open_service(mount).await?;
+            match service.probe(&host, connection).await {
+                Err(EngineError::External(cause)) => Ok(CallOutcome::Unavailable(cause)),
+                probed => probed.map_err(|error| host.app_error(error)),
+            }
+        })
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::state::table::engine_due::{self, DueRow};
 use hyperion_vault_core::state::table::restore::{self, RestoreId};
 use hyperion_vault_core::state::table::{meta, timeline};
@@ -140,7 +140,6 @@ impl DeadlineCorrection {
     }
 }
 
-#[async_trait]
 impl Job for DeadlineCorrection {
     fn name(&self) -> &'static str {
         "deadline correction"
@@ -150,8 +149,10 @@ impl Job for DeadlineCorrection {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        let corrected = report("failed to correct deadlines after a wrong clock", self.run().await);
-        corrected.map_or(FAILURE_DELAY, |()| POLL_INTERVAL)
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            let corrected = report("failed to correct deadlines after a wrong clock", self.run().await);
+            corrected.map_or(FAILURE_DELAY, |()| POLL_INTERVAL)
+        })
     }
 }

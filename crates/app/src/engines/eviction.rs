@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 
 use super::Engines;
 use crate::jobs::{Job, RunsOn};
@@ -13,7 +13,6 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 pub struct KeyEviction(pub Arc<Engines>);
 
-#[async_trait]
 impl Job for KeyEviction {
     fn name(&self) -> &'static str {
         "engine keys"
@@ -23,9 +22,11 @@ impl Job for KeyEviction {
         RunsOn::EveryNode
     }
 
-    async fn round(&self) -> Duration {
-        self.0.store.evict_idle();
-        self.0.registered.iter().for_each(|engine| engine.evict_idle());
-        INTERVAL
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            self.0.store.evict_idle();
+            self.0.registered.iter().for_each(|engine| engine.evict_idle());
+            INTERVAL
+        })
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_audit::{AccessEffect, AuditContext, CertificateRecord};
 use hyperion_vault_core::identity::{IdentityId, ResolvedEntity};
 use hyperion_vault_core::mount::{FixedMount, MountPath};
@@ -316,7 +316,6 @@ impl<'a> MountHost<'a> {
     }
 }
 
-#[async_trait]
 impl Host for MountHost<'_> {
     fn mount(&self) -> &MountInfo {
         &self.info
@@ -356,17 +355,28 @@ impl Host for MountHost<'_> {
         Ok(state.last.map(|last| last.at))
     }
 
-    async fn audit_name(&self, name: &str) {
-        self.audit.lock().await.set_name(name);
+    fn audit_name<'a>(&'a self, name: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            self.audit.lock().await.set_name(name);
+        })
     }
 
-    async fn audit_certificate(&self, certificate: SignedCertificate) {
-        let SignedCertificate { serial, names, expires_at, no_store } = certificate;
-        self.audit.lock().await.set_certificate(CertificateRecord { serial, names, expires_at, no_store });
+    fn audit_certificate(&self, certificate: SignedCertificate) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let SignedCertificate { serial, names, expires_at, no_store } = certificate;
+            self.audit.lock().await.set_certificate(CertificateRecord {
+                serial,
+                names,
+                expires_at,
+                no_store,
+            });
+        })
     }
 
-    async fn audit_expiry(&self, end: Timestamp) {
-        self.audit.lock().await.set_effect(AccessEffect::ValidUntil(end));
+    fn audit_expiry(&self, end: Timestamp) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.audit.lock().await.set_effect(AccessEffect::ValidUntil(end));
+        })
     }
 
     fn valid_until(&self, end: Timestamp) {
@@ -413,52 +423,72 @@ impl Host for MountHost<'_> {
         keys.map_err(|error| self.engine_error(error))
     }
 
-    async fn commit(&self, transaction: Transaction) -> Result<Revision, EngineError> {
-        let charge = match self.counts_as_certificates(&transaction) {
-            true => self.charge().map_err(|error| self.engine_error(error))?,
-            false => None,
-        };
-        self.commit_charged(transaction, Vec::new(), charge).await.map_err(|error| self.commit_error(error))
+    fn commit(&self, transaction: Transaction) -> BoxFuture<'_, Result<Revision, EngineError>> {
+        Box::pin(async move {
+            let charge = match self.counts_as_certificates(&transaction) {
+                true => self.charge().map_err(|error| self.engine_error(error))?,
+                false => None,
+            };
+            self.commit_charged(transaction, Vec::new(), charge)
+                .await
+                .map_err(|error| self.commit_error(error))
+        })
     }
 
-    async fn catch_up(&self) -> Result<(), EngineError> {
-        self.wait_for_leader_state().await.map_err(|error| self.engine_error(error))
+    fn catch_up(&self) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(async move { self.wait_for_leader_state().await.map_err(|error| self.engine_error(error)) })
     }
 
-    async fn wait(&self) -> Result<bool, EngineError> {
-        let waited = self.state.lock().first_wait_at.get_or_insert_with(Instant::now).elapsed();
-        if self.request.is_none() || waited >= WAIT_MAX || self.engines.is_stopping.load(Ordering::Relaxed) {
-            return Ok(false);
-        }
-        progress::report("waiting for a running rotation", waited.as_secs(), None);
-        let before = self.view();
-        sleep(WAIT_INTERVAL).await;
-        self.catch_up().await?;
-        self.check_caller_since(&before).map_err(|error| self.engine_error(error))?;
-        Ok(true)
+    fn wait(&self) -> BoxFuture<'_, Result<bool, EngineError>> {
+        Box::pin(async move {
+            let waited = self.state.lock().first_wait_at.get_or_insert_with(Instant::now).elapsed();
+            if self.request.is_none()
+                || waited >= WAIT_MAX
+                || self.engines.is_stopping.load(Ordering::Relaxed)
+            {
+                return Ok(false);
+            }
+            progress::report("waiting for a running rotation", waited.as_secs(), None);
+            let before = self.view();
+            sleep(WAIT_INTERVAL).await;
+            self.catch_up().await?;
+            self.check_caller_since(&before).map_err(|error| self.engine_error(error))?;
+            Ok(true)
+        })
     }
 
-    async fn begin_lease(&self, lease: NewLease, transaction: Transaction) -> Result<Lease, EngineError> {
-        if self.state.lock().lease.is_some() {
-            return Err(EngineError::Internal("a request can begin only one lease".to_owned()));
-        }
-        let begun = self.commit_pending_lease(lease, transaction).await?;
-        let lease = begun.lease();
-        self.state.lock().lease = Some(begun);
-        Ok(lease)
+    fn begin_lease(
+        &self,
+        lease: NewLease,
+        transaction: Transaction,
+    ) -> BoxFuture<'_, Result<Lease, EngineError>> {
+        Box::pin(async move {
+            if self.state.lock().lease.is_some() {
+                return Err(EngineError::Internal("a request can begin only one lease".to_owned()));
+            }
+            let begun = self.commit_pending_lease(lease, transaction).await?;
+            let lease = begun.lease();
+            self.state.lock().lease = Some(begun);
+            Ok(lease)
+        })
     }
 
-    async fn discard_lease(&self, is_revoked: bool) -> Result<(), EngineError> {
-        let Some(begun) = self.take_begun_lease().filter(|_| is_revoked) else { return Ok(()) };
-        match self.commit_with(Transaction::default(), vec![begun.removal()]).await {
-            // After a conflict, the worker is revoking the lease.
-            Ok(_) | Err(CommitError::Conflict) => Ok(()),
-            Err(error) => Err(self.commit_error(error)),
-        }
+    fn discard_lease(&self, is_revoked: bool) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(async move {
+            let Some(begun) = self.take_begun_lease().filter(|_| is_revoked) else { return Ok(()) };
+            match self.commit_with(Transaction::default(), vec![begun.removal()]).await {
+                // After a conflict, the worker is revoking the lease.
+                Ok(_) | Err(CommitError::Conflict) => Ok(()),
+                Err(error) => Err(self.commit_error(error)),
+            }
+        })
     }
 
-    async fn other_account_uses(&self, account: &DatabaseAccount) -> Result<Vec<AccountUse>, EngineError> {
-        self.uses_elsewhere(account).await.map_err(|error| self.engine_error(error))
+    fn other_account_uses<'a>(
+        &'a self,
+        account: &'a DatabaseAccount,
+    ) -> BoxFuture<'a, Result<Vec<AccountUse>, EngineError>> {
+        Box::pin(async move { self.uses_elsewhere(account).await.map_err(|error| self.engine_error(error)) })
     }
 
     fn is_leased(&self, resource: &str) -> Result<bool, EngineError> {
@@ -482,7 +512,9 @@ impl Host for MountHost<'_> {
         );
     }
 
-    async fn run_blocking(&self, job: Box<dyn FnOnce() + Send>) -> Result<(), EngineError> {
-        self.engines.blocking.run(job).await.map_err(|error| self.engine_error(error))
+    fn run_blocking(&self, job: Box<dyn FnOnce() + Send>) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(
+            async move { self.engines.blocking.run(job).await.map_err(|error| self.engine_error(error)) },
+        )
     }
 }

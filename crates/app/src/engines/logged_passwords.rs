@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::state::table::{engine_rows, leases};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_engine::{Engine, PAGE_ROWS_MAX, PasswordLogging};
@@ -113,7 +113,6 @@ impl Checker {
     }
 }
 
-#[async_trait]
 impl Job for Checker {
     fn name(&self) -> &'static str {
         NAME
@@ -123,30 +122,34 @@ impl Job for Checker {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        match self.connections() {
-            Ok(mut connections) => {
-                let mut checks = self.engines.log_checks.lock();
-                checks.retain(|row, _| connections.contains_key(row));
-                connections
-                    .retain(|row, present| checks.get(row).is_none_or(|check| check.is_outdated(*present)));
-                self.lanes.offer(connections);
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            match self.connections() {
+                Ok(mut connections) => {
+                    let mut checks = self.engines.log_checks.lock();
+                    checks.retain(|row, _| connections.contains_key(row));
+                    connections.retain(|row, present| {
+                        checks.get(row).is_none_or(|check| check.is_outdated(*present))
+                    });
+                    self.lanes.offer(connections);
+                }
+                // The check of engine rotations reads the same rows, and lists the error.
+                Err(error) => tracing::debug!("cannot list the database connections: {error}"),
             }
-            // The check of engine rotations reads the same rows, and lists the error.
-            Err(error) => tracing::debug!("cannot list the database connections: {error}"),
-        }
-        ROUND_PAUSE
+            ROUND_PAUSE
+        })
     }
 
-    async fn run_queued(&self, term: &CancellationToken) {
-        self.lanes.run(term, |row, occasion| self.check(row, occasion)).await;
-        self.engines.log_checks.lock().clear();
+    fn run_queued<'a>(&'a self, term: &'a CancellationToken) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            self.lanes.run(term, |row, occasion| self.check(row, occasion)).await;
+            self.engines.log_checks.lock().clear();
+        })
     }
 }
 
 pub(super) struct LoggedPasswords(pub(super) Arc<Engines>);
 
-#[async_trait]
 impl Source for LoggedPasswords {
     fn name(&self) -> &'static str {
         NAME
@@ -156,7 +159,17 @@ impl Source for LoggedPasswords {
         Scope::State
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move { self.report_answers(now, findings) })
+    }
+}
+
+impl LoggedPasswords {
+    fn report_answers(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
         let engines = &*self.0;
         let checks = engines.log_checks.lock().clone();
         let answers =

@@ -8,7 +8,7 @@ use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_audit::{Action, AuditContext, AuditLog, Outcome};
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
@@ -54,7 +54,6 @@ struct Progress {
     kept_after: Option<RestoreId>,
 }
 
-#[async_trait]
 impl Job for MountPurge {
     fn name(&self) -> &'static str {
         "purge-mounts"
@@ -64,27 +63,29 @@ impl Job for MountPurge {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        let mut progress = self.progress.lock().await;
-        let due = report("failed to find mounts to purge", self.due(&mut progress.cubbyholes));
-        let released = self.release_leases(&mut progress.lease_owners).await;
-        if due.is_none() {
-            progress.cubbyholes.forget_result();
-        }
-        if released.is_err() {
-            progress.lease_owners.forget_result();
-        }
-        let mut has_progressed = report("failed to check the owners of leases", released) == Some(true);
-        let mut purged = Ok(());
-        let due = due.unwrap_or_default();
-        progress.kept.retain(|id, _| due.contains(&MountId::Kv(*id)));
-        for id in due {
-            let result = self.purge(id, &mut progress).await;
-            has_progressed |= matches!(result, Ok(true));
-            purged = purged.and(result.map(drop));
-        }
-        report("failed to purge a mount", purged);
-        if has_progressed { Duration::ZERO } else { SCAN_INTERVAL }
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            let mut progress = self.progress.lock().await;
+            let due = report("failed to find mounts to purge", self.due(&mut progress.cubbyholes));
+            let released = self.release_leases(&mut progress.lease_owners).await;
+            if due.is_none() {
+                progress.cubbyholes.forget_result();
+            }
+            if released.is_err() {
+                progress.lease_owners.forget_result();
+            }
+            let mut has_progressed = report("failed to check the owners of leases", released) == Some(true);
+            let mut purged = Ok(());
+            let due = due.unwrap_or_default();
+            progress.kept.retain(|id, _| due.contains(&MountId::Kv(*id)));
+            for id in due {
+                let result = self.purge(id, &mut progress).await;
+                has_progressed |= matches!(result, Ok(true));
+                purged = purged.and(result.map(drop));
+            }
+            report("failed to purge a mount", purged);
+            if has_progressed { Duration::ZERO } else { SCAN_INTERVAL }
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::ops::{Deref, DerefMut};
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::state::table::{engine_rows, restore};
 use hyperion_vault_core::time::Timestamp;
@@ -19,7 +19,6 @@ pub(super) struct EngineMounts<'a> {
     pub kind: &'static str,
 }
 
-#[async_trait]
 impl Mounts for EngineMounts<'_> {
     fn with_row(&self, table: &Table, key: &str) -> Result<Vec<FoundRow>, EngineError> {
         let view = self.engines.replica.view();
@@ -62,23 +61,29 @@ impl Mounts for EngineMounts<'_> {
         Ok(restore::get(&*self.engines.replica.view()).map_err(engine_error)?.last.map(|last| last.at))
     }
 
-    async fn open<'a>(&'a self, mount: &[u8; 16]) -> Result<Box<dyn Host + 'a>, EngineError> {
-        let mount = self.engines.mount(mount).map_err(engine_error)?;
-        if mount.kind != self.kind {
-            return Err(EngineError::Denied);
-        }
-        let audit = HostAudit::ReadOnly(Box::new(self.engines.upkeep_audit(&mount)));
-        Ok(Box::new(MountHost::with_audit(self.engines, &mount, None, audit).await.map_err(engine_error)?))
+    fn open<'a>(&'a self, mount: &'a [u8; 16]) -> BoxFuture<'a, Result<Box<dyn Host + 'a>, EngineError>> {
+        Box::pin(async move {
+            let mount = self.engines.mount(mount).map_err(engine_error)?;
+            if mount.kind != self.kind {
+                return Err(EngineError::Denied);
+            }
+            let audit = HostAudit::ReadOnly(Box::new(self.engines.upkeep_audit(&mount)));
+            let host =
+                MountHost::with_audit(self.engines, &mount, None, audit).await.map_err(engine_error)?;
+            Ok(Box::new(host) as Box<dyn Host + 'a>)
+        })
     }
 
-    async fn open_unless_lost<'a>(
+    fn open_unless_lost<'a>(
         &'a self,
-        mount: &[u8; 16],
-    ) -> Result<Option<Box<dyn Host + 'a>>, EngineError> {
-        if self.engines.is_key_lost(mount).await.map_err(engine_error)? {
-            return Ok(None);
-        }
-        self.open(mount).await.map(Some)
+        mount: &'a [u8; 16],
+    ) -> BoxFuture<'a, Result<Option<Box<dyn Host + 'a>>, EngineError>> {
+        Box::pin(async move {
+            if self.engines.is_key_lost(mount).await.map_err(engine_error)? {
+                return Ok(None);
+            }
+            self.open(mount).await.map(Some)
+        })
     }
 }
 

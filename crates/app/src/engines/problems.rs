@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use async_trait::async_trait;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use hyperion_vault_core::state::table::engine_due::DueRow;
 use hyperion_vault_core::state::table::{engine_rows, engine_state, meta};
 use hyperion_vault_core::time::{Seconds, Timestamp};
@@ -97,7 +96,6 @@ fn add_due(findings: &mut Findings, lateness: Option<String>, problem: impl FnOn
 /// Reads only the index of deadlines, so it needs no key.
 struct Deadlines(Arc<Engines>);
 
-#[async_trait]
 impl Source for Deadlines {
     fn name(&self) -> &'static str {
         "leases and engine deadlines"
@@ -107,26 +105,32 @@ impl Source for Deadlines {
         Scope::State
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        let engines = &*self.0;
-        let view = engines.replica.view();
-        let pause = engines.pause()?;
-        let paused_since = engine_state::paused_since(&*view)?.unwrap_or(now);
-        findings.extend(pause.map(|pause| paused(pause, paused_since)));
-        let mut by_mount = BTreeMap::<_, Vec<_>>::new();
-        let visit = |due: DueRow| -> Result<(), AppError> {
-            by_mount.entry(due.mount).or_default().push(due);
-            Ok(())
-        };
-        let scan = scan_due(|| Arc::clone(&view), Seconds::new(0), now);
-        let extent = scan.visit_yielding(REPORTED_ROWS_MAX, visit).await?;
-        extent.warn_if_truncated("engine deadlines that are due", REPORTED_ROWS_MAX);
-        findings.unchecked(|open| !extent.is_complete() && open.code != Code::EnginesPaused);
-        let mut result = Ok(());
-        for (mount, due) in by_mount {
-            result = result.and(self.check_mount(&mount, &due, pause.is_some(), now, findings));
-        }
-        result
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            let engines = &*self.0;
+            let view = engines.replica.view();
+            let pause = engines.pause()?;
+            let paused_since = engine_state::paused_since(&*view)?.unwrap_or(now);
+            findings.extend(pause.map(|pause| paused(pause, paused_since)));
+            let mut by_mount = BTreeMap::<_, Vec<_>>::new();
+            let visit = |due: DueRow| -> Result<(), AppError> {
+                by_mount.entry(due.mount).or_default().push(due);
+                Ok(())
+            };
+            let scan = scan_due(|| Arc::clone(&view), Seconds::new(0), now);
+            let extent = scan.visit_yielding(REPORTED_ROWS_MAX, visit).await?;
+            extent.warn_if_truncated("engine deadlines that are due", REPORTED_ROWS_MAX);
+            findings.unchecked(|open| !extent.is_complete() && open.code != Code::EnginesPaused);
+            let mut result = Ok(());
+            for (mount, due) in by_mount {
+                result = result.and(self.check_mount(&mount, &due, pause.is_some(), now, findings));
+            }
+            result
+        })
     }
 }
 
@@ -203,7 +207,6 @@ struct PostponedWork {
     known: Mutex<BTreeMap<RowId, (u64, Option<Timestamp>)>>,
 }
 
-#[async_trait]
 impl Source for PostponedWork {
     fn name(&self) -> &'static str {
         "engine rotations"
@@ -213,41 +216,12 @@ impl Source for PostponedWork {
         Scope::State
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        let engines = &*self.engines;
-        let is_paused = engines.is_paused()?;
-        let mut reads = Vec::new();
-        for record in engines.secret_mounts.all_enabled()? {
-            let Some(mount) = engines.describe(&record) else { continue };
-            for table in
-                engines.of_kind(mount.kind).map(|engine| engine.postponing_tables()).unwrap_or_default()
-            {
-                reads.push(self.read_in_time(mount.clone(), table));
-            }
-        }
-        let tables = join_all(reads).await;
-        let read = BTreeMap::from_iter(tables.iter().map(|read| ((read.mount.id, read.table.id), read)));
-        self.known.lock().retain(|row, _| {
-            read.get(&(row.0, row.1)).is_some_and(|read| read.result.is_err() || read.due.contains_key(row))
-        });
-        for TableRead { mount, table, due, result } in tables {
-            for (row, due_at) in due {
-                let Some(due_at) = due_at.filter(|due_at| *due_at <= now) else { continue };
-                let lateness =
-                    engines.lateness(&row, due_at, now).filter(|_| !(is_paused && table.is_external));
-                add_due(findings, lateness, |cause| engines.overdue(&mount, table, &row.2, due_at, cause));
-            }
-            match result {
-                Ok(extent) => findings
-                    .unchecked(|open| !extent.is_complete() && open.subject.mount() == Some(&mount.path)),
-                Err(error) => findings.failed(
-                    mount.subject(""),
-                    now,
-                    format!("failed to check rotations: {}", error.cause()),
-                ),
-            }
-        }
-        Ok(())
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(self.find_overdue(now, findings))
     }
 }
 
@@ -316,6 +290,43 @@ impl PostponedWork {
         self.known.lock().insert(row.clone(), (stored.revision, due_at));
         Ok(Some((stored.revision, due_at)))
     }
+
+    async fn find_overdue(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
+        let engines = &*self.engines;
+        let is_paused = engines.is_paused()?;
+        let mut reads = Vec::new();
+        for record in engines.secret_mounts.all_enabled()? {
+            let Some(mount) = engines.describe(&record) else { continue };
+            for table in
+                engines.of_kind(mount.kind).map(|engine| engine.postponing_tables()).unwrap_or_default()
+            {
+                reads.push(self.read_in_time(mount.clone(), table));
+            }
+        }
+        let tables = join_all(reads).await;
+        let read = BTreeMap::from_iter(tables.iter().map(|read| ((read.mount.id, read.table.id), read)));
+        self.known.lock().retain(|row, _| {
+            read.get(&(row.0, row.1)).is_some_and(|read| read.result.is_err() || read.due.contains_key(row))
+        });
+        for TableRead { mount, table, due, result } in tables {
+            for (row, due_at) in due {
+                let Some(due_at) = due_at.filter(|due_at| *due_at <= now) else { continue };
+                let lateness =
+                    engines.lateness(&row, due_at, now).filter(|_| !(is_paused && table.is_external));
+                add_due(findings, lateness, |cause| engines.overdue(&mount, table, &row.2, due_at, cause));
+            }
+            match result {
+                Ok(extent) => findings
+                    .unchecked(|open| !extent.is_complete() && open.subject.mount() == Some(&mount.path)),
+                Err(error) => findings.failed(
+                    mount.subject(""),
+                    now,
+                    format!("failed to check rotations: {}", error.cause()),
+                ),
+            }
+        }
+        Ok(())
+    }
 }
 
 /// [`AuthorityUpkeep`](super::AuthorityUpkeep) checks the issuers every minute. This also checks them after a change.
@@ -325,7 +336,6 @@ struct Issuers {
     checked: Mutex<[u64; 3]>,
 }
 
-#[async_trait]
 impl Source for Issuers {
     fn name(&self) -> &'static str {
         "certificate issuers"
@@ -335,7 +345,17 @@ impl Source for Issuers {
         Scope::State
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(self.find_expiring(now, findings))
+    }
+}
+
+impl Issuers {
+    async fn find_expiring(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
         let engines = &*self.engines;
         let view = engines.replica.view();
         let occasion =

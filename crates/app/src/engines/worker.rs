@@ -11,9 +11,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures::FutureExt;
-use futures::future::select_all;
+use futures::future::{BoxFuture, select_all};
 use hyperion_vault_audit::{Action, AuditContext, Completion, Outcome};
 use hyperion_vault_core::state::table::engine_due::{self, DueRow};
 use hyperion_vault_core::state::table::meta;
@@ -89,7 +88,6 @@ impl Scan {
     }
 }
 
-#[async_trait]
 impl Job for EngineWorker {
     fn name(&self) -> &'static str {
         "engines"
@@ -99,11 +97,13 @@ impl Job for EngineWorker {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        if !self.is_prepared() {
-            return NOT_READY_PAUSE;
-        }
-        report("failed to find due leases", self.queue_due().await).unwrap_or(ERROR_PAUSE)
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            if !self.is_prepared() {
+                return NOT_READY_PAUSE;
+            }
+            report("failed to find due leases", self.queue_due().await).unwrap_or(ERROR_PAUSE)
+        })
     }
 
     fn agenda(&self, view: &View) -> Result<Agenda, AppError> {
@@ -119,24 +119,8 @@ impl Job for EngineWorker {
         Ok(agenda)
     }
 
-    async fn run_queued(&self, term: &CancellationToken) {
-        let _queue = ClearOnDrop(self);
-        let mut running = Vec::new();
-        loop {
-            while let Some(task) = self.next_task() {
-                running.push(Box::pin(self.run(task)));
-            }
-            tokio::select! {
-                biased;
-                () = term.cancelled() => break,
-                Some((task, progress)) = next_finished(&mut running) => reschedule(&mut self.schedule(), task, &progress),
-                () = self.queued.notified() => {}
-            }
-        }
-        let drain = async { while next_finished(&mut running).await.is_some() {} };
-        if timeout(DRAIN_TIMEOUT, drain).await.is_err() {
-            tracing::warn!("interrupted revocations or rotations, which the next leader repeats");
-        }
+    fn run_queued<'a>(&'a self, term: &'a CancellationToken) -> BoxFuture<'a, ()> {
+        Box::pin(self.run_tasks(term))
     }
 }
 
@@ -310,6 +294,26 @@ impl EngineWorker {
                 }
                 Ok(if is_settled? { Progress::Done } else { Progress::Unsettled })
             }
+        }
+    }
+
+    async fn run_tasks(&self, term: &CancellationToken) {
+        let _queue = ClearOnDrop(self);
+        let mut running = Vec::new();
+        loop {
+            while let Some(task) = self.next_task() {
+                running.push(Box::pin(self.run(task)));
+            }
+            tokio::select! {
+                biased;
+                () = term.cancelled() => break,
+                Some((task, progress)) = next_finished(&mut running) => reschedule(&mut self.schedule(), task, &progress),
+                () = self.queued.notified() => {}
+            }
+        }
+        let drain = async { while next_finished(&mut running).await.is_some() {} };
+        if timeout(DRAIN_TIMEOUT, drain).await.is_err() {
+            tracing::warn!("interrupted revocations or rotations, which the next leader repeats");
         }
     }
 }

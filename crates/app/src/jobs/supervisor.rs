@@ -7,7 +7,6 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join};
 use hyperion_vault_calendar::{Instant, sleep, sleep_until};
@@ -42,7 +41,6 @@ pub enum RunsOn {
 }
 
 /// A recurring background job.
-#[async_trait]
 pub trait Job: Send + Sync + 'static {
     /// The job's name in log messages and metrics.
     fn name(&self) -> &'static str;
@@ -51,7 +49,7 @@ pub trait Job: Send + Sync + 'static {
 
     /// Performs any due work and returns the delay until the next round. Pass the result of each attempt to `report`,
     /// which logs and counts failures.
-    async fn round(&self) -> Duration;
+    fn round(&self) -> BoxFuture<'_, Duration>;
 
     /// Returns what `view` schedules for a leader's job. It is called after writes, so it must be cheap and must not read
     /// work that is not due. A new feature level and a restore wake every job, and need not be included.
@@ -61,7 +59,9 @@ pub trait Job: Send + Sync + 'static {
 
     /// Runs the work that rounds have queued, alongside later rounds. It starts before the first round of each term, and
     /// must return soon after `term` is cancelled, which happens when the node stops leading or shuts down.
-    async fn run_queued(&self, _term: &CancellationToken) {}
+    fn run_queued<'a>(&'a self, _term: &'a CancellationToken) -> BoxFuture<'a, ()> {
+        Box::pin(async {})
+    }
 }
 
 /// The index of the last applied entry while this node leads.

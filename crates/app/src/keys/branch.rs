@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::table::branch_keys::{self, BranchKey};
 use hyperion_vault_core::wrap::BranchKeyId;
@@ -88,58 +88,64 @@ impl BranchKeyProvider {
     }
 }
 
-#[async_trait]
 impl KeyProvider for BranchKeyProvider {
-    async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        self.direct.generate_data_key(context).await
+    fn generate_data_key<'a>(
+        &'a self,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        self.direct.generate_data_key(context)
     }
 
-    async fn unwrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<DataKey, KmsError> {
-        let Some(id) = BranchKeyId::parse(&wrapped.key_id) else {
-            return self.direct.unwrap_data_key(wrapped, context).await;
-        };
-        let branch_key = self.load(&self.find(id)?).await?;
-        unwrap_with_branch_key(&branch_key, &wrapped.bytes, context)
-            .map_err(|error| KmsError::Tampered { detail: format!("{error} (key {id})") })
+    fn unwrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
+        Box::pin(async move {
+            let Some(id) = BranchKeyId::parse(&wrapped.key_id) else {
+                return self.direct.unwrap_data_key(wrapped, context).await;
+            };
+            let branch_key = self.load(&self.find(id)?).await?;
+            unwrap_with_branch_key(&branch_key, &wrapped.bytes, context)
+                .map_err(|error| KmsError::Tampered { detail: format!("{error} (key {id})") })
+        })
     }
 
-    async fn rewrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        self.direct.rewrap_data_key(wrapped, context).await
+    fn rewrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        self.direct.rewrap_data_key(wrapped, context)
     }
 
-    async fn key_material(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<Option<String>, KmsError> {
-        match BranchKeyId::parse(&wrapped.key_id) {
-            Some(_) => self.unwrap_data_key(wrapped, context).await.map(|_| None),
-            None => self.direct.key_material(wrapped, context).await,
-        }
+    fn key_material<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<Option<String>, KmsError>> {
+        Box::pin(async move {
+            match BranchKeyId::parse(&wrapped.key_id) {
+                Some(_) => self.unwrap_data_key(wrapped, context).await.map(|_| None),
+                None => self.direct.key_material(wrapped, context).await,
+            }
+        })
     }
 
-    async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        self.direct.current_key().await
+    fn current_key(&self) -> BoxFuture<'_, Result<CurrentKey, KmsError>> {
+        self.direct.current_key()
     }
 
-    async fn health(&self) -> Result<(), KmsError> {
-        self.direct.health().await
+    fn health(&self) -> BoxFuture<'_, Result<(), KmsError>> {
+        self.direct.health()
     }
 
     fn is_reachable(&self) -> bool {
         self.direct.is_reachable()
     }
 
-    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
-        self.direct.is_rotating().await
+    fn is_rotating(&self) -> BoxFuture<'_, Result<Option<bool>, KmsError>> {
+        self.direct.is_rotating()
     }
 
     fn other_service_for(&self, key_id: &str) -> Option<String> {

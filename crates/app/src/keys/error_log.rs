@@ -2,7 +2,7 @@
 //!
 //! A missing permission or a disabled key fails every request in the same way, so the log messages are throttled.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_crypto::{DataKey, EncryptionContext};
 use hyperion_vault_kms::{CurrentKey, GeneratedDataKey, KeyProvider, KmsError, WrappedDataKey};
 use hyperion_vault_telemetry::throttle::LogThrottle;
@@ -44,56 +44,60 @@ impl<P: KeyProvider> LoggingKeyProvider<P> {
     }
 }
 
-#[async_trait]
 impl<P: KeyProvider> KeyProvider for LoggingKeyProvider<P> {
-    async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        let generated = self.report(self.provider.generate_data_key(context).await)?;
-        let mut seen = self.sealing_key_id.lock();
-        if seen.as_ref() != Some(&generated.wrapped.key_id) {
-            *seen = Some(generated.wrapped.key_id.clone());
-        }
-        drop(seen);
-        Ok(generated)
+    fn generate_data_key<'a>(
+        &'a self,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        Box::pin(async move {
+            let generated = self.report(self.provider.generate_data_key(context).await)?;
+            let mut seen = self.sealing_key_id.lock();
+            if seen.as_ref() != Some(&generated.wrapped.key_id) {
+                *seen = Some(generated.wrapped.key_id.clone());
+            }
+            drop(seen);
+            Ok(generated)
+        })
     }
 
-    async fn unwrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<DataKey, KmsError> {
-        self.report(self.provider.unwrap_data_key(wrapped, context).await)
+    fn unwrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
+        Box::pin(async move { self.report(self.provider.unwrap_data_key(wrapped, context).await) })
     }
 
-    async fn rewrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        self.report(self.provider.rewrap_data_key(wrapped, context).await)
+    fn rewrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        Box::pin(async move { self.report(self.provider.rewrap_data_key(wrapped, context).await) })
     }
 
-    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
-        self.report(self.provider.is_rotating().await)
+    fn is_rotating(&self) -> BoxFuture<'_, Result<Option<bool>, KmsError>> {
+        Box::pin(async move { self.report(self.provider.is_rotating().await) })
     }
 
-    async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        self.report(self.provider.current_key().await)
+    fn current_key(&self) -> BoxFuture<'_, Result<CurrentKey, KmsError>> {
+        Box::pin(async move { self.report(self.provider.current_key().await) })
     }
 
-    async fn health(&self) -> Result<(), KmsError> {
-        self.report(self.provider.health().await)
+    fn health(&self) -> BoxFuture<'_, Result<(), KmsError>> {
+        Box::pin(async move { self.report(self.provider.health().await) })
     }
 
     fn is_reachable(&self) -> bool {
         self.provider.is_reachable()
     }
 
-    async fn key_material(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<Option<String>, KmsError> {
-        self.report(self.provider.key_material(wrapped, context).await)
+    fn key_material<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<Option<String>, KmsError>> {
+        Box::pin(async move { self.report(self.provider.key_material(wrapped, context).await) })
     }
 
     fn other_service_for(&self, key_id: &str) -> Option<String> {

@@ -8,7 +8,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::state::table::{branch_keys, meta, rewrap, wraps};
 use hyperion_vault_core::state::{Rows, StateFault};
 use hyperion_vault_crypto::{DataKey, EncryptionContext};
@@ -149,63 +149,73 @@ fn references(rows: &dyn Rows, key_id: &str) -> Result<Vec<StoredKey>, StateFaul
     owners.filter_map(|owner| owner.load(rows).transpose()).collect()
 }
 
-#[async_trait]
 impl KeyProvider for GuardedBackend {
-    async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        let mut generated = self.backend.generate_data_key(context).await?;
-        self.admit(&mut generated.wrapped.key_id).await.map(|()| generated)
+    fn generate_data_key<'a>(
+        &'a self,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        Box::pin(async move {
+            let mut generated = self.backend.generate_data_key(context).await?;
+            self.admit(&mut generated.wrapped.key_id).await.map(|()| generated)
+        })
     }
 
-    async fn unwrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<DataKey, KmsError> {
-        self.backend.unwrap_data_key(wrapped, context).await
+    fn unwrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
+        self.backend.unwrap_data_key(wrapped, context)
     }
 
-    async fn rewrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        let mut rewrapped = self.backend.rewrap_data_key(wrapped, context).await?;
-        // Within one key, the rewrap itself has unwrapped a stored key.
-        if rewrapped.key_id != wrapped.key_id || !self.kind().has_reusable_ids() {
-            self.admit(&mut rewrapped.key_id).await?;
-        }
-        Ok(rewrapped)
+    fn rewrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        Box::pin(async move {
+            let mut rewrapped = self.backend.rewrap_data_key(wrapped, context).await?;
+            // Within one key, the rewrap itself has unwrapped a stored key.
+            if rewrapped.key_id != wrapped.key_id || !self.kind().has_reusable_ids() {
+                self.admit(&mut rewrapped.key_id).await?;
+            }
+            Ok(rewrapped)
+        })
     }
 
-    async fn key_material(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<Option<String>, KmsError> {
-        self.backend.key_material(wrapped, context).await
+    fn key_material<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<Option<String>, KmsError>> {
+        self.backend.key_material(wrapped, context)
     }
 
-    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
-        self.backend.is_rotating().await
+    fn is_rotating(&self) -> BoxFuture<'_, Result<Option<bool>, KmsError>> {
+        self.backend.is_rotating()
     }
 
-    async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        let mut current = self.backend.current_key().await?;
-        self.admit(&mut current.key_id).await.map(|()| current)
+    fn current_key(&self) -> BoxFuture<'_, Result<CurrentKey, KmsError>> {
+        Box::pin(async move {
+            let mut current = self.backend.current_key().await?;
+            self.admit(&mut current.key_id).await.map(|()| current)
+        })
     }
 
-    async fn health(&self) -> Result<(), KmsError> {
-        self.backend.health().await?;
-        if !self.kind().has_reusable_ids() {
-            return Ok(());
-        }
-        let mut last = self.health.lock().await;
-        if let Some((_, result)) = last.as_ref().filter(|(at, _)| at.elapsed() < HEALTH_TTL) {
-            return result.clone();
-        }
-        let result = self.generate_data_key(&EncryptionContext::for_probe()).await.map(drop);
-        *last = Some((Instant::now(), result.clone()));
-        result
+    fn health(&self) -> BoxFuture<'_, Result<(), KmsError>> {
+        Box::pin(async move {
+            self.backend.health().await?;
+            if !self.kind().has_reusable_ids() {
+                return Ok(());
+            }
+            let mut last = self.health.lock().await;
+            if let Some((_, result)) = last.as_ref().filter(|(at, _)| at.elapsed() < HEALTH_TTL) {
+                return result.clone();
+            }
+            let result = self.generate_data_key(&EncryptionContext::for_probe()).await.map(drop);
+            *last = Some((Instant::now(), result.clone()));
+            result
+        })
     }
 
     fn is_reachable(&self) -> bool {
@@ -217,7 +227,6 @@ impl KeyProvider for GuardedBackend {
     }
 }
 
-#[async_trait]
 impl Backend for GuardedBackend {
     fn kind(&self) -> ProviderKind {
         self.backend.kind()
@@ -227,39 +236,45 @@ impl Backend for GuardedBackend {
         self.backend.handles(key_id)
     }
 
-    async fn wrap_data_key(
-        &self,
-        key: &DataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        let mut wrapped = self.backend.wrap_data_key(key, context).await?;
-        self.admit(&mut wrapped.key_id).await.map(|()| wrapped)
+    fn wrap_data_key<'a>(
+        &'a self,
+        key: &'a DataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        Box::pin(async move {
+            let mut wrapped = self.backend.wrap_data_key(key, context).await?;
+            self.admit(&mut wrapped.key_id).await.map(|()| wrapped)
+        })
     }
 
-    async fn generate_data_key_under(
-        &self,
-        key_id: &str,
-        context: &EncryptionContext,
-    ) -> Result<GeneratedDataKey, KmsError> {
-        let mut generated = self.backend.generate_data_key_under(key_id, context).await?;
-        self.admit(&mut generated.wrapped.key_id).await.map(|()| generated)
+    fn generate_data_key_under<'a>(
+        &'a self,
+        key_id: &'a str,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        Box::pin(async move {
+            let mut generated = self.backend.generate_data_key_under(key_id, context).await?;
+            self.admit(&mut generated.wrapped.key_id).await.map(|()| generated)
+        })
     }
 
     fn permission(&self, operation: Operation) -> &'static str {
         self.backend.permission(operation)
     }
 
-    async fn renew_credentials(&self) {
-        self.backend.renew_credentials().await;
+    fn renew_credentials(&self) -> BoxFuture<'_, ()> {
+        self.backend.renew_credentials()
     }
 
-    async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
-        let known = self.cluster_id.lock().clone();
-        if let Some((_, id)) = known.filter(|(at, _)| at.elapsed() < CLUSTER_ID_TTL) {
-            return Ok(id);
-        }
-        let id = self.backend.cluster_id().await?;
-        *self.cluster_id.lock() = Some((Instant::now(), id.clone()));
-        Ok(id)
+    fn cluster_id(&self) -> BoxFuture<'_, Result<Option<String>, KmsError>> {
+        Box::pin(async move {
+            let known = self.cluster_id.lock().clone();
+            if let Some((_, id)) = known.filter(|(at, _)| at.elapsed() < CLUSTER_ID_TTL) {
+                return Ok(id);
+            }
+            let id = self.backend.cluster_id().await?;
+            *self.cluster_id.lock() = Some((Instant::now(), id.clone()));
+            Ok(id)
+        })
     }
 }

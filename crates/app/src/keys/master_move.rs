@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use hyperion_vault_core::state::StateFault;
 use hyperion_vault_core::state::table::{meta, rewrap, wraps};
 use hyperion_vault_kms::{
@@ -309,7 +308,6 @@ async fn test_unwrap(
     }
 }
 
-#[async_trait]
 impl Job for KeyMove {
     fn name(&self) -> &'static str {
         "key move"
@@ -319,13 +317,15 @@ impl Job for KeyMove {
         RunsOn::EveryNode
     }
 
-    async fn round(&self) -> Duration {
-        if self.replica.check_prepared().is_ok()
-            && let Some(result) = self.test_if_due().await.transpose()
-        {
-            report("failed to test the master key on the members", result);
-            report_readiness("the move to the new master key is held back", self.check_confirmed());
-        }
-        POLL_INTERVAL
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            if self.replica.check_prepared().is_ok()
+                && let Some(result) = self.test_if_due().await.transpose()
+            {
+                report("failed to test the master key on the members", result);
+                report_readiness("the move to the new master key is held back", self.check_confirmed());
+            }
+            POLL_INTERVAL
+        })
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_engine::CallOutcome;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -37,7 +37,6 @@ impl<C: Caller> Prober<C> {
     }
 }
 
-#[async_trait]
 impl<C: Caller> Job for Prober<C> {
     fn name(&self) -> &'static str {
         C::name(Kind::Connection)
@@ -47,24 +46,28 @@ impl<C: Caller> Job for Prober<C> {
         RunsOn::EveryNode
     }
 
-    async fn round(&self) -> Duration {
-        let calls = self.caller.calls();
-        let mut due = BTreeMap::new();
-        for (id, entry) in calls.select(Kind::Connection, Entry::awaits_probe) {
-            match self.caller.find(&id) {
-                Ok(Some(Found { revision, .. })) if entry.is_probe_due(revision) => {
-                    due.insert(id, Probe { updates: entry.updates, revision });
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            let calls = self.caller.calls();
+            let mut due = BTreeMap::new();
+            for (id, entry) in calls.select(Kind::Connection, Entry::awaits_probe) {
+                match self.caller.find(&id) {
+                    Ok(Some(Found { revision, .. })) if entry.is_probe_due(revision) => {
+                        due.insert(id, Probe { updates: entry.updates, revision });
+                    }
+                    Ok(None) => calls.forget(Kind::Connection, &id),
+                    // The list of problems reports the error.
+                    Ok(Some(_)) | Err(_) => {}
                 }
-                Ok(None) => calls.forget(Kind::Connection, &id),
-                // The list of problems reports the error.
-                Ok(Some(_)) | Err(_) => {}
             }
-        }
-        self.lanes.offer(due);
-        ROUND_PAUSE
+            self.lanes.offer(due);
+            ROUND_PAUSE
+        })
     }
 
-    async fn run_queued(&self, term: &CancellationToken) {
-        self.lanes.run(term, |connection, probe| self.probe(connection, probe)).await;
+    fn run_queued<'a>(&'a self, term: &'a CancellationToken) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            self.lanes.run(term, |connection, probe| self.probe(connection, probe)).await;
+        })
     }
 }

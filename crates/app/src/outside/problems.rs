@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::time::Timestamp;
 use parking_lot::Mutex;
 
@@ -45,7 +45,6 @@ impl<C: Caller> FailingCalls<C> {
     }
 }
 
-#[async_trait]
 impl<C: Caller> Source for FailingCalls<C> {
     fn name(&self) -> &'static str {
         C::name(self.kind)
@@ -55,26 +54,32 @@ impl<C: Caller> Source for FailingCalls<C> {
         Scope::Node
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        let calls = self.caller.calls();
-        let present = self.caller.replica().present_time();
-        findings.unchecked(|open| match self.caller.identify(&open.subject) {
-            Ok(id) => id.is_some_and(|id| calls.inherit(self.kind, &id, present)),
-            Err(_) => true,
-        });
-        let mut result = Ok(());
-        for (id, entry) in calls.select(self.kind, |entry| entry.state.is_open()) {
-            match (self.caller.find(&id), entry.state) {
-                (Ok(Some(found)), State::Failing(cause)) => {
-                    let cause = format!("on {}: {cause}", self.nodes(&found.subject.name()));
-                    findings.add(C::problem(self.kind, found.subject, now.min(entry.at), &cause));
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            let calls = self.caller.calls();
+            let present = self.caller.replica().present_time();
+            findings.unchecked(|open| match self.caller.identify(&open.subject) {
+                Ok(id) => id.is_some_and(|id| calls.inherit(self.kind, &id, present)),
+                Err(_) => true,
+            });
+            let mut result = Ok(());
+            for (id, entry) in calls.select(self.kind, |entry| entry.state.is_open()) {
+                match (self.caller.find(&id), entry.state) {
+                    (Ok(Some(found)), State::Failing(cause)) => {
+                        let cause = format!("on {}: {cause}", self.nodes(&found.subject.name()));
+                        findings.add(C::problem(self.kind, found.subject, now.min(entry.at), &cause));
+                    }
+                    (Ok(Some(_)), _) => {}
+                    (Ok(None), _) => calls.forget(self.kind, &id),
+                    (Err(error), _) => result = Err(error),
                 }
-                (Ok(Some(_)), _) => {}
-                (Ok(None), _) => calls.forget(self.kind, &id),
-                (Err(error), _) => result = Err(error),
             }
-        }
-        result
+            result
+        })
     }
 
     fn facts(&self) -> Facts {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::time::Timestamp;
 
 use super::{Code, Problem, Subject};
@@ -29,7 +29,6 @@ pub enum Scope {
 }
 
 /// Finds problems of one area. Sources are registered in `server/src/server/problems.rs`.
-#[async_trait]
 pub trait Source: Send + Sync + 'static {
     /// What is checked, such as `rotations`. Open problems are stored under it, so it is unique and never changes.
     fn name(&self) -> &'static str;
@@ -42,7 +41,8 @@ pub trait Source: Send + Sync + 'static {
     ///
     /// # Errors
     /// An error or a timeout is listed as `not_checked`. What was added until then is listed, and nothing ends.
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError>;
+    fn check<'a>(&'a self, now: Timestamp, findings: &'a mut Findings)
+    -> BoxFuture<'a, Result<(), AppError>>;
 
     /// Returns what the peers get in [`Source::hear`].
     fn facts(&self) -> Facts {

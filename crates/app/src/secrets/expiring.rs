@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::{Mount, MountId};
 use hyperion_vault_core::name::SecretName;
@@ -43,7 +43,6 @@ struct Index {
     is_scanned: bool,
 }
 
-#[async_trait]
 impl Source for ExpiringSecrets {
     fn name(&self) -> &'static str {
         "expiry dates"
@@ -53,11 +52,17 @@ impl Source for ExpiringSecrets {
         Scope::State
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        while !self.advance()? {
-            tokio::task::yield_now().await;
-        }
-        Ok(self.find_due(now, findings)?)
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            while !self.advance()? {
+                tokio::task::yield_now().await;
+            }
+            Ok(self.find_due(now, findings)?)
+        })
     }
 }
 

@@ -4,7 +4,7 @@ use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_audit::{Action, AuditContext, AuditError, AuditLog, Completion, Outcome};
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
@@ -36,7 +36,6 @@ pub struct Purge {
     pub request_ids: RequestIds,
 }
 
-#[async_trait]
 impl Job for Purge {
     fn name(&self) -> &'static str {
         "purge"
@@ -46,8 +45,10 @@ impl Job for Purge {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        report("failed to purge deleted secrets", self.purge().await).unwrap_or(FAILURE_DELAY)
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            report("failed to purge deleted secrets", self.purge().await).unwrap_or(FAILURE_DELAY)
+        })
     }
 
     fn agenda(&self, view: &View) -> Result<Agenda, AppError> {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_audit::{Action, AuditContext, AuditError, AuditLog, Completion, Outcome};
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
@@ -33,7 +33,6 @@ pub struct Expiry {
     pub request_ids: RequestIds,
 }
 
-#[async_trait]
 impl Job for Expiry {
     fn name(&self) -> &'static str {
         "expiry"
@@ -43,8 +42,10 @@ impl Job for Expiry {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        report("failed to remove expired versions", self.remove_expired().await).unwrap_or(FAILURE_DELAY)
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            report("failed to remove expired versions", self.remove_expired().await).unwrap_or(FAILURE_DELAY)
+        })
     }
 
     fn agenda(&self, view: &View) -> Result<Agenda, AppError> {

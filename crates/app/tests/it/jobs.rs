@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Agenda, Job, RunsOn, Supervisor, report};
 use hyperion_vault_app::ports::{ProposeError, View};
@@ -28,7 +28,6 @@ struct CountingJob {
     deadline: Arc<AtomicU64>,
 }
 
-#[async_trait]
 impl Job for CountingJob {
     fn name(&self) -> &'static str {
         "counting"
@@ -38,9 +37,11 @@ impl Job for CountingJob {
         self.runs_on
     }
 
-    async fn round(&self) -> Duration {
-        self.rounds.fetch_add(1, Ordering::Relaxed);
-        Duration::from_secs(3_600)
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            self.rounds.fetch_add(1, Ordering::Relaxed);
+            Duration::from_secs(3_600)
+        })
     }
 
     fn agenda(&self, _: &View) -> Result<Agenda, AppError> {
@@ -131,7 +132,6 @@ async fn unrelated_writes_wake_no_job() {
 /// A job whose first two writes find no quorum.
 struct UnconfirmedJob(Arc<AtomicU64>);
 
-#[async_trait]
 impl Job for UnconfirmedJob {
     fn name(&self) -> &'static str {
         "unconfirmed"
@@ -141,14 +141,16 @@ impl Job for UnconfirmedJob {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        let result = match self.0.fetch_add(1, Ordering::Relaxed) {
-            0 => Err(ProposeError::NoQuorum),
-            1 => Err(ProposeError::NoLeader),
-            _ => Ok(()),
-        };
-        report("failed to write", result);
-        SLEEP_MAX
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            let result = match self.0.fetch_add(1, Ordering::Relaxed) {
+                0 => Err(ProposeError::NoQuorum),
+                1 => Err(ProposeError::NoLeader),
+                _ => Ok(()),
+            };
+            report("failed to write", result);
+            SLEEP_MAX
+        })
     }
 }
 
@@ -226,7 +228,6 @@ async fn suspend_counts_towards_the_delay() {
 /// A job that counts the starts and the ends of its terms.
 struct QueueingJob(Arc<AtomicU64>);
 
-#[async_trait]
 impl Job for QueueingJob {
     fn name(&self) -> &'static str {
         "queueing"
@@ -236,15 +237,17 @@ impl Job for QueueingJob {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        SLEEP_MAX
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async { SLEEP_MAX })
     }
 
-    async fn run_queued(&self, term: &CancellationToken) {
-        self.0.fetch_add(1, Ordering::Relaxed);
-        term.cancelled().await;
-        sleep(TICK / 4).await;
-        self.0.fetch_add(1, Ordering::Relaxed);
+    fn run_queued<'a>(&'a self, term: &'a CancellationToken) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            self.0.fetch_add(1, Ordering::Relaxed);
+            term.cancelled().await;
+            sleep(TICK / 4).await;
+            self.0.fetch_add(1, Ordering::Relaxed);
+        })
     }
 }
 

@@ -326,7 +326,7 @@ fn unsigned(error: impl ToString) -> LookupError {
 
 #[cfg(test)]
 mod tests {
-    use async_trait::async_trait;
+    use futures::future::BoxFuture;
     use tokio::task::JoinSet;
     use tokio::time::{Instant, sleep};
 
@@ -334,17 +334,18 @@ mod tests {
 
     struct OneHungEndpoint;
 
-    #[async_trait]
     impl AwsApi for OneHungEndpoint {
-        async fn send(&self, request: &Request) -> Result<Reply, CallError> {
-            if request.url.contains("hung") {
-                std::future::pending::<()>().await;
-            }
-            Ok(Reply { status: 200, body: Vec::new().into() })
+        fn send<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, Result<Reply, CallError>> {
+            Box::pin(async move {
+                if request.url.contains("hung") {
+                    std::future::pending::<()>().await;
+                }
+                Ok(Reply { status: 200, body: Vec::new().into() })
+            })
         }
 
-        async fn own_credentials(&self) -> Result<Credentials, CredentialError> {
-            Err(CredentialError::NotFound("none".to_owned()))
+        fn own_credentials(&self) -> BoxFuture<'_, Result<Credentials, CredentialError>> {
+            Box::pin(async { Err(CredentialError::NotFound("none".to_owned())) })
         }
     }
 

@@ -229,7 +229,7 @@ async fn fetch(provider: &dyn IdentityProvider, source: &Source) -> Result<Cache
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use async_trait::async_trait;
+    use futures::future::BoxFuture;
     use serde_json::json;
     use tokio::time::sleep;
     use zeroize::Zeroizing;
@@ -247,37 +247,52 @@ mod tests {
         latency: Duration,
     }
 
-    #[async_trait]
     impl IdentityProvider for MockIssuer {
-        async fn document(&self, url: &str, _: Option<&str>) -> Result<Vec<u8>, ProviderError> {
-            self.fetches.fetch_add(1, Ordering::Relaxed);
-            sleep(self.latency).await;
-            let key_id = self.key_id.lock().clone();
-            let key_id = key_id.ok_or_else(|| ProviderError::Unavailable("away".to_owned()))?;
-            if url.ends_with(DISCOVERY_PATH) {
-                let found = json!({"issuer": "https://a.example", "jwks_uri": "https://a.example/keys"});
-                return Ok(serde_json::to_vec(&found).unwrap());
-            }
-            if key_id == "none" {
-                return Ok(br#"{"keys":[]}"#.to_vec());
-            }
-            Ok(key_id.strip_prefix("other ").map_or_else(|| published(&key_id), other_published))
+        fn document<'a>(
+            &'a self,
+            url: &'a str,
+            _: Option<&'a str>,
+        ) -> BoxFuture<'a, Result<Vec<u8>, ProviderError>> {
+            Box::pin(async move {
+                self.fetches.fetch_add(1, Ordering::Relaxed);
+                sleep(self.latency).await;
+                let key_id = self.key_id.lock().clone();
+                let key_id = key_id.ok_or_else(|| ProviderError::Unavailable("away".to_owned()))?;
+                if url.ends_with(DISCOVERY_PATH) {
+                    let found = json!({"issuer": "https://a.example", "jwks_uri": "https://a.example/keys"});
+                    return Ok(serde_json::to_vec(&found).unwrap());
+                }
+                if key_id == "none" {
+                    return Ok(br#"{"keys":[]}"#.to_vec());
+                }
+                Ok(key_id.strip_prefix("other ").map_or_else(|| published(&key_id), other_published))
+            })
         }
 
-        async fn request(&self, _: ProviderRequest<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
-            Err(ProviderError::Refused)
+        fn request<'a>(
+            &'a self,
+            _: ProviderRequest<'a>,
+        ) -> BoxFuture<'a, Result<Zeroizing<Vec<u8>>, ProviderError>> {
+            Box::pin(async { Err(ProviderError::Refused) })
         }
 
-        async fn namespace(&self, _: KubernetesApi<'_>, _: &str) -> Result<Vec<u8>, ProviderError> {
-            Err(ProviderError::Refused)
+        fn namespace<'a>(
+            &'a self,
+            _: KubernetesApi<'a>,
+            _: &'a str,
+        ) -> BoxFuture<'a, Result<Vec<u8>, ProviderError>> {
+            Box::pin(async { Err(ProviderError::Refused) })
         }
 
-        async fn review_token(
-            &self,
-            _: KubernetesApi<'_>,
-            _: Zeroizing<Vec<u8>>,
-        ) -> Result<Vec<u8>, ProviderError> {
-            Err(ProviderError::Refused)
+        fn review_token<'a>(
+            &'a self,
+            _: KubernetesApi<'a>,
+            review: Zeroizing<Vec<u8>>,
+        ) -> BoxFuture<'a, Result<Vec<u8>, ProviderError>> {
+            Box::pin(async move {
+                drop(review);
+                Err(ProviderError::Refused)
+            })
         }
     }
 

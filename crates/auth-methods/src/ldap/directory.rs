@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 
-#[async_trait]
 pub trait Directory: Send + Sync {
     /// Says why no connection could use these settings.
     fn check_tls(&self, tls: Tls<'_>) -> Result<(), String>;
@@ -16,19 +15,24 @@ pub trait Directory: Send + Sync {
     fn count_refusal(&self) {}
 
     /// Waits a few seconds at most for the lookup of the server's name, so that `connect` need not.
-    async fn look_up(&self, _url: &str) {}
+    fn look_up<'a>(&'a self, _url: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(async {})
+    }
 
-    async fn connect(&self, url: &str, tls: Tls<'_>) -> Result<Box<dyn Connection>, DirectoryError>;
+    fn connect<'a>(
+        &'a self,
+        url: &'a str,
+        tls: Tls<'a>,
+    ) -> BoxFuture<'a, Result<Box<dyn Connection>, DirectoryError>>;
 }
 
 /// Dropping a connection closes it.
-#[async_trait]
 pub trait Connection: Send {
     /// A simple bind, which is anonymous if both arguments are empty.
-    async fn bind(&mut self, name: &str, password: &str) -> Result<(), DirectoryError>;
+    fn bind<'a>(&'a mut self, name: &'a str, password: &'a str) -> BoxFuture<'a, Result<(), DirectoryError>>;
 
     /// Returns all matching entries or fails. Referrals are not followed.
-    async fn search(&mut self, search: Search<'_>) -> Result<Vec<Entry>, DirectoryError>;
+    fn search<'a>(&'a mut self, search: Search<'a>) -> BoxFuture<'a, Result<Vec<Entry>, DirectoryError>>;
 }
 
 /// Certificates and keys are in PEM, and empty if they are not configured.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_aws::{AwsApi, CallError, CredentialError, Credentials, Reply, Request};
 use hyperion_vault_aws_engine::Aws;
 use hyperion_vault_core::time::{Seconds, Timestamp};
@@ -38,34 +38,39 @@ pub(crate) struct Cloud {
     crashed: Notify,
 }
 
-#[async_trait]
 impl AwsApi for Cloud {
-    async fn send(&self, request: &Request) -> Result<Reply, CallError> {
-        let authorization = &request.headers["authorization"];
-        let call = Call::parse(authorization, &request.headers["x-amz-date"], &request.body);
-        let fault = self.faults.lock().remove(&self.requests.lock().len());
-        let scope = Vec::from_iter(authorization.split('/').skip(2).take(2)).join("/");
-        self.requests.lock().push((request.url.to_string(), scope));
-        let (status, body) = match fault {
-            _ if request.url.contains("down") => iam::error(503, "ServiceUnavailable"),
-            Some(Fault::CrashBefore | Fault::Throttling) => iam::error(400, "Throttling"),
-            _ => self.iam.lock().handle(&call),
-        };
-        match fault {
-            Some(Fault::CrashBefore | Fault::CrashAfter) => {
-                self.crashed.notify_one();
-                std::future::pending().await
+    fn send<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, Result<Reply, CallError>> {
+        Box::pin(async move {
+            let authorization = &request.headers["authorization"];
+            let call = Call::parse(authorization, &request.headers["x-amz-date"], &request.body);
+            let fault = self.faults.lock().remove(&self.requests.lock().len());
+            let scope = Vec::from_iter(authorization.split('/').skip(2).take(2)).join("/");
+            self.requests.lock().push((request.url.to_string(), scope));
+            let (status, body) = match fault {
+                _ if request.url.contains("down") => iam::error(503, "ServiceUnavailable"),
+                Some(Fault::CrashBefore | Fault::Throttling) => iam::error(400, "Throttling"),
+                _ => self.iam.lock().handle(&call),
+            };
+            match fault {
+                Some(Fault::CrashBefore | Fault::CrashAfter) => {
+                    self.crashed.notify_one();
+                    std::future::pending().await
+                }
+                Some(Fault::LostResponse) => {
+                    Err(CallError::Unavailable("the connection was reset".to_owned()))
+                }
+                Some(Fault::Throttling) | None => Ok(Reply { status, body: body.into_bytes().into() }),
             }
-            Some(Fault::LostResponse) => Err(CallError::Unavailable("the connection was reset".to_owned())),
-            Some(Fault::Throttling) | None => Ok(Reply { status, body: body.into_bytes().into() }),
-        }
+        })
     }
 
-    async fn own_credentials(&self) -> Result<Credentials, CredentialError> {
-        Ok(Credentials {
-            access_key: NODE_KEY.to_owned(),
-            secret_key: "node".to_owned().into(),
-            session_token: None,
+    fn own_credentials(&self) -> BoxFuture<'_, Result<Credentials, CredentialError>> {
+        Box::pin(async {
+            Ok(Credentials {
+                access_key: NODE_KEY.to_owned(),
+                secret_key: "node".to_owned().into(),
+                session_token: None,
+            })
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::target::DatabaseIdentifier;
 use hyperion_vault_core::time::{Seconds, Timestamp};
@@ -192,78 +192,85 @@ impl FaultyServers {
     }
 }
 
-#[async_trait]
 impl Passwords for FaultyServers {
-    async fn set_password(
-        &self,
-        server: &Connection,
-        sql: &Statements,
-        name: &DatabaseIdentifier,
-        password: &Plaintext,
-    ) -> Changed {
-        self.change(self.real.set_password(server, sql, name, password)).await
+    fn set_password<'a>(
+        &'a self,
+        server: &'a Connection,
+        sql: &'a Statements,
+        name: &'a DatabaseIdentifier,
+        password: &'a Plaintext,
+    ) -> BoxFuture<'a, Changed> {
+        Box::pin(async move { self.change(self.real.set_password(server, sql, name, password)).await })
     }
 
-    async fn verify_password(
-        &self,
-        server: &Connection,
-        name: &DatabaseIdentifier,
-        password: &Plaintext,
-    ) -> Result<Verification, DatabaseError> {
-        let gate = self.login_gates.lock().pop().flatten();
-        if let Some(gate) = gate {
-            gate.wait().await;
-            gate.wait().await;
-        }
-        self.real.verify_password(server, name, password).await
+    fn verify_password<'a>(
+        &'a self,
+        server: &'a Connection,
+        name: &'a DatabaseIdentifier,
+        password: &'a Plaintext,
+    ) -> BoxFuture<'a, Result<Verification, DatabaseError>> {
+        Box::pin(async move {
+            let gate = self.login_gates.lock().pop().flatten();
+            if let Some(gate) = gate {
+                gate.wait().await;
+                gate.wait().await;
+            }
+            self.real.verify_password(server, name, password).await
+        })
     }
 
-    async fn inspect(&self, server: &Connection, name: &DatabaseIdentifier) -> Changed<Inspection> {
-        self.real.inspect(server, name).await
+    fn inspect<'a>(
+        &'a self,
+        server: &'a Connection,
+        name: &'a DatabaseIdentifier,
+    ) -> BoxFuture<'a, Changed<Inspection>> {
+        self.real.inspect(server, name)
     }
 }
 
-#[async_trait]
 impl Accounts for FaultyServers {
-    async fn verify_connection(&self, server: &Connection) -> Changed {
-        self.real.verify_connection(server).await
+    fn verify_connection<'a>(&'a self, server: &'a Connection) -> BoxFuture<'a, Changed> {
+        self.real.verify_connection(server)
     }
 
-    async fn log_settings(&self, connection: &Connection) -> Result<Vec<LogSetting>, DatabaseError> {
-        self.real.log_settings(connection).await
+    fn log_settings<'a>(
+        &'a self,
+        connection: &'a Connection,
+    ) -> BoxFuture<'a, Result<Vec<LogSetting>, DatabaseError>> {
+        self.real.log_settings(connection)
     }
 
-    async fn create(
-        &self,
-        server: &Connection,
-        sql: &Statements,
-        name: &DatabaseIdentifier,
-        password: &Plaintext,
+    fn create<'a>(
+        &'a self,
+        server: &'a Connection,
+        sql: &'a Statements,
+        name: &'a DatabaseIdentifier,
+        password: &'a Plaintext,
         expires_at: Timestamp,
-    ) -> Changed<Vec<String>> {
-        self.change(self.real.create(server, sql, name, password, expires_at)).await
+    ) -> BoxFuture<'a, Changed<Vec<String>>> {
+        Box::pin(async move { self.change(self.real.create(server, sql, name, password, expires_at)).await })
     }
 
-    async fn extend(
-        &self,
-        server: &Connection,
-        sql: &Statements,
-        name: &DatabaseIdentifier,
+    fn extend<'a>(
+        &'a self,
+        server: &'a Connection,
+        sql: &'a Statements,
+        name: &'a DatabaseIdentifier,
         to: Timestamp,
-    ) -> Changed {
-        self.real.extend(server, sql, name, to).await
+    ) -> BoxFuture<'a, Changed> {
+        self.real.extend(server, sql, name, to)
     }
 
-    async fn open_session(&self, server: &Connection) -> Changed<Box<dyn OpenSession>> {
-        self.real.open_session(server).await
+    fn open_session<'a>(&'a self, server: &'a Connection) -> BoxFuture<'a, Changed<Box<dyn OpenSession>>> {
+        self.real.open_session(server)
     }
 
-    async fn revoke(
-        &self,
-        server: &Connection,
-        sql: &Statements,
-        name: &DatabaseIdentifier,
-    ) -> Changed<Vec<String>> {
-        self.real.revoke(server, sql, name).await
+    fn revoke<'a>(
+        &'a self,
+        server: &'a Connection,
+        sql: &'a Statements,
+        name: &'a DatabaseIdentifier,
+    ) -> BoxFuture<'a, Changed<Vec<String>>> {
+        self.real.revoke(server, sql, name)
     }
 }

@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use hyperion_vault_crypto::DataKey;
 use hyperion_vault_kms::{
     CacheConfig, CacheStats, CachingKeyProvider, CurrentKey, EncryptionContext, GeneratedDataKey,
@@ -52,51 +51,55 @@ impl Service {
     }
 }
 
-#[async_trait]
 impl KeyProvider for Service {
-    async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        self.local.generate_data_key(context).await
+    fn generate_data_key<'a>(
+        &'a self,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        self.local.generate_data_key(context)
     }
 
-    async fn unwrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<DataKey, KmsError> {
-        self.calls.fetch_add(1, Ordering::SeqCst);
-        self.gate.acquire().await.unwrap().forget();
-        if self.down.load(Ordering::SeqCst) {
-            return Err(unavailable());
-        }
-        self.local.unwrap_data_key(wrapped, context).await
+    fn unwrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
+        Box::pin(async move {
+            self.calls.fetch_add(1, Ordering::SeqCst);
+            self.gate.acquire().await.unwrap().forget();
+            if self.down.load(Ordering::SeqCst) {
+                return Err(unavailable());
+            }
+            self.local.unwrap_data_key(wrapped, context).await
+        })
     }
 
-    async fn rewrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        self.local.rewrap_data_key(wrapped, context).await
+    fn rewrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        self.local.rewrap_data_key(wrapped, context)
     }
 
-    async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        self.local.current_key().await
+    fn current_key(&self) -> BoxFuture<'_, Result<CurrentKey, KmsError>> {
+        self.local.current_key()
     }
 
-    async fn health(&self) -> Result<(), KmsError> {
-        if self.down.load(Ordering::SeqCst) { Err(unavailable()) } else { Ok(()) }
+    fn health(&self) -> BoxFuture<'_, Result<(), KmsError>> {
+        Box::pin(async move { if self.down.load(Ordering::SeqCst) { Err(unavailable()) } else { Ok(()) } })
     }
 
-    async fn key_material(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<Option<String>, KmsError> {
-        self.unwrap_data_key(wrapped, context).await.map(|_| None)
+    fn key_material<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<Option<String>, KmsError>> {
+        Box::pin(async move { self.unwrap_data_key(wrapped, context).await.map(|_| None) })
     }
 
-    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
-        Ok(Some(false))
+    fn is_rotating(&self) -> BoxFuture<'_, Result<Option<bool>, KmsError>> {
+        Box::pin(async { Ok(Some(false)) })
     }
 
     fn is_reachable(&self) -> bool {

@@ -1,6 +1,6 @@
 //! Tests for key provider diagnostics.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_crypto::DataKey;
 use hyperion_vault_kms::{
     Backend, CurrentKey, EncryptionContext, GeneratedDataKey, KeyProvider, KmsError, LocalProvider,
@@ -30,50 +30,60 @@ impl RestrictedProvider {
     }
 }
 
-#[async_trait]
 impl KeyProvider for RestrictedProvider {
-    async fn generate_data_key(&self, requested: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        self.permit(Operation::Generate)?;
-        self.local.generate_data_key(&self.effective_context(requested)).await
+    fn generate_data_key<'a>(
+        &'a self,
+        requested: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        Box::pin(async move {
+            self.permit(Operation::Generate)?;
+            self.local.generate_data_key(&self.effective_context(requested)).await
+        })
     }
 
-    async fn unwrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        requested: &EncryptionContext,
-    ) -> Result<DataKey, KmsError> {
-        self.permit(Operation::Unwrap)?;
-        self.local.unwrap_data_key(wrapped, &self.effective_context(requested)).await
+    fn unwrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        requested: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
+        Box::pin(async move {
+            self.permit(Operation::Unwrap)?;
+            self.local.unwrap_data_key(wrapped, &self.effective_context(requested)).await
+        })
     }
 
-    async fn rewrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        requested: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        self.permit(Operation::Rewrap)?;
-        self.local.rewrap_data_key(wrapped, &self.effective_context(requested)).await
+    fn rewrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        requested: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        Box::pin(async move {
+            self.permit(Operation::Rewrap)?;
+            self.local.rewrap_data_key(wrapped, &self.effective_context(requested)).await
+        })
     }
 
-    async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        self.permit(Operation::CurrentKey)?;
-        self.local.current_key().await
+    fn current_key(&self) -> BoxFuture<'_, Result<CurrentKey, KmsError>> {
+        Box::pin(async move {
+            self.permit(Operation::CurrentKey)?;
+            self.local.current_key().await
+        })
     }
 
-    async fn health(&self) -> Result<(), KmsError> {
-        Ok(())
+    fn health(&self) -> BoxFuture<'_, Result<(), KmsError>> {
+        Box::pin(async { Ok(()) })
     }
 
-    async fn key_material(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<Option<String>, KmsError> {
-        self.unwrap_data_key(wrapped, context).await.map(|_| None)
+    fn key_material<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<Option<String>, KmsError>> {
+        Box::pin(async move { self.unwrap_data_key(wrapped, context).await.map(|_| None) })
     }
 
-    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
-        Ok(Some(false))
+    fn is_rotating(&self) -> BoxFuture<'_, Result<Option<bool>, KmsError>> {
+        Box::pin(async { Ok(Some(false)) })
     }
 
     fn is_reachable(&self) -> bool {
@@ -85,19 +95,20 @@ impl KeyProvider for RestrictedProvider {
     }
 }
 
-#[async_trait]
 impl Backend for RestrictedProvider {
     fn kind(&self) -> ProviderKind {
         ProviderKind::Local
     }
 
-    async fn wrap_data_key(
-        &self,
-        key: &DataKey,
-        requested: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        self.permit(Operation::Wrap)?;
-        self.local.wrap_data_key(key, &self.effective_context(requested)).await
+    fn wrap_data_key<'a>(
+        &'a self,
+        key: &'a DataKey,
+        requested: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        Box::pin(async move {
+            self.permit(Operation::Wrap)?;
+            self.local.wrap_data_key(key, &self.effective_context(requested)).await
+        })
     }
 
     fn permission(&self, operation: Operation) -> &'static str {
@@ -108,19 +119,23 @@ impl Backend for RestrictedProvider {
         ProviderKind::of(key_id) == self.kind()
     }
 
-    async fn generate_data_key_under(
-        &self,
-        key_id: &str,
-        context: &EncryptionContext,
-    ) -> Result<GeneratedDataKey, KmsError> {
-        self.permit(Operation::Generate)?;
-        self.local.generate_data_key_under(key_id, &self.effective_context(context)).await
+    fn generate_data_key_under<'a>(
+        &'a self,
+        key_id: &'a str,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        Box::pin(async move {
+            self.permit(Operation::Generate)?;
+            self.local.generate_data_key_under(key_id, &self.effective_context(context)).await
+        })
     }
 
-    async fn renew_credentials(&self) {}
+    fn renew_credentials(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
 
-    async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
-        Ok(None)
+    fn cluster_id(&self) -> BoxFuture<'_, Result<Option<String>, KmsError>> {
+        Box::pin(async { Ok(None) })
     }
 }
 

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use hyperion_vault_crypto::DataKey;
 use hyperion_vault_kms::{
     ATTEMPT_MAX, CALL_MAX, CallResult, CurrentKey, EncryptionContext, GeneratedDataKey, KeyProvider,
@@ -242,53 +241,57 @@ struct TwoServices {
 
 const REMOTE_KEY_ID: &str = "remote key";
 
-#[async_trait]
 impl KeyProvider for TwoServices {
-    async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        self.local.generate_data_key(context).await
+    fn generate_data_key<'a>(
+        &'a self,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        self.local.generate_data_key(context)
     }
 
-    async fn unwrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<DataKey, KmsError> {
-        match wrapped.key_id == REMOTE_KEY_ID {
-            true => self.remote.unwrap_data_key(wrapped, context).await,
-            false => self.local.unwrap_data_key(wrapped, context).await,
-        }
+    fn unwrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
+        Box::pin(async move {
+            match wrapped.key_id == REMOTE_KEY_ID {
+                true => self.remote.unwrap_data_key(wrapped, context).await,
+                false => self.local.unwrap_data_key(wrapped, context).await,
+            }
+        })
     }
 
-    async fn rewrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        self.local.rewrap_data_key(wrapped, context).await
+    fn rewrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        self.local.rewrap_data_key(wrapped, context)
     }
 
-    async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        self.local.current_key().await
+    fn current_key(&self) -> BoxFuture<'_, Result<CurrentKey, KmsError>> {
+        self.local.current_key()
     }
 
-    async fn health(&self) -> Result<(), KmsError> {
-        Ok(())
+    fn health(&self) -> BoxFuture<'_, Result<(), KmsError>> {
+        Box::pin(async { Ok(()) })
     }
 
     fn other_service_for(&self, key_id: &str) -> Option<String> {
         (key_id == REMOTE_KEY_ID).then(|| "there".to_owned())
     }
 
-    async fn key_material(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<Option<String>, KmsError> {
-        self.unwrap_data_key(wrapped, context).await.map(|_| None)
+    fn key_material<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<Option<String>, KmsError>> {
+        Box::pin(async move { self.unwrap_data_key(wrapped, context).await.map(|_| None) })
     }
 
-    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
-        Ok(Some(false))
+    fn is_rotating(&self) -> BoxFuture<'_, Result<Option<bool>, KmsError>> {
+        Box::pin(async { Ok(Some(false)) })
     }
 
     fn is_reachable(&self) -> bool {

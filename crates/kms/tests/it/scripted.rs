@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_crypto::DataKey;
 use hyperion_vault_kms::{
     CallResult, CurrentKey, EncryptionContext, GeneratedDataKey, KeyProvider, KmsError, KmsObserver,
@@ -119,54 +119,64 @@ impl Drop for InFlightGuard<'_> {
     }
 }
 
-#[async_trait]
 impl KeyProvider for MockProvider {
-    async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        self.simulate_call().await?;
-        self.local.generate_data_key(context).await
+    fn generate_data_key<'a>(
+        &'a self,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        Box::pin(async move {
+            self.simulate_call().await?;
+            self.local.generate_data_key(context).await
+        })
     }
 
-    async fn unwrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<DataKey, KmsError> {
-        self.simulate_call().await?;
-        // Only Transit keys have versions, and the local provider cannot make one.
-        if wrapped.key_version().is_some() {
-            return Ok(DataKey::from_bytes(&[0; 32]));
-        }
-        self.local.unwrap_data_key(wrapped, context).await
+    fn unwrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
+        Box::pin(async move {
+            self.simulate_call().await?;
+            // Only Transit keys have versions, and the local provider cannot make one.
+            if wrapped.key_version().is_some() {
+                return Ok(DataKey::from_bytes(&[0; 32]));
+            }
+            self.local.unwrap_data_key(wrapped, context).await
+        })
     }
 
-    async fn rewrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        self.simulate_call().await?;
-        self.local.rewrap_data_key(wrapped, context).await
+    fn rewrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        Box::pin(async move {
+            self.simulate_call().await?;
+            self.local.rewrap_data_key(wrapped, context).await
+        })
     }
 
-    async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        self.simulate_call().await?;
-        self.local.current_key().await
+    fn current_key(&self) -> BoxFuture<'_, Result<CurrentKey, KmsError>> {
+        Box::pin(async move {
+            self.simulate_call().await?;
+            self.local.current_key().await
+        })
     }
 
-    async fn health(&self) -> Result<(), KmsError> {
-        self.simulate_call().await
+    fn health(&self) -> BoxFuture<'_, Result<(), KmsError>> {
+        Box::pin(self.simulate_call())
     }
 
-    async fn key_material(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<Option<String>, KmsError> {
-        self.unwrap_data_key(wrapped, context).await.map(|_| None)
+    fn key_material<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<Option<String>, KmsError>> {
+        Box::pin(async move { self.unwrap_data_key(wrapped, context).await.map(|_| None) })
     }
 
-    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
-        Ok(Some(false))
+    fn is_rotating(&self) -> BoxFuture<'_, Result<Option<bool>, KmsError>> {
+        Box::pin(async { Ok(Some(false)) })
     }
 
     fn is_reachable(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 
 pub enum Fetched {
     /// The body of a successful response.
@@ -14,17 +14,24 @@ pub enum Fetched {
 /// Errors are shown to a client without a token, so they must not quote a response. The caller limits the time.
 ///
 /// A name is absolute, although it has no final dot. Without a `resolver`, the system's applies. Answers are not cached.
-#[async_trait]
 pub trait ChallengeNetwork: Send + Sync {
-    async fn addresses(&self, name: &str, resolver: Option<SocketAddr>) -> Result<Vec<IpAddr>, String>;
+    fn addresses<'a>(
+        &'a self,
+        name: &'a str,
+        resolver: Option<SocketAddr>,
+    ) -> BoxFuture<'a, Result<Vec<IpAddr>, String>>;
 
-    async fn text_records(&self, name: &str, resolver: Option<SocketAddr>) -> Result<Vec<Vec<u8>>, String>;
+    fn text_records<'a>(
+        &'a self,
+        name: &'a str,
+        resolver: Option<SocketAddr>,
+    ) -> BoxFuture<'a, Result<Vec<Vec<u8>>, String>>;
 
     /// Requests `url` from one of `addresses`, without another lookup, a proxy or redirects.
-    async fn fetch(
-        &self,
-        url: &str,
-        addresses: &[SocketAddr],
+    fn fetch<'a>(
+        &'a self,
+        url: &'a str,
+        addresses: &'a [SocketAddr],
         body_bytes_max: usize,
-    ) -> Result<Fetched, String>;
+    ) -> BoxFuture<'a, Result<Fetched, String>>;
 }

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, OnceLock};
 
-use async_trait::async_trait;
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{
     SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -42,10 +42,9 @@ pub(super) struct LocalPeerService {
 }
 
 /// Handles application requests from other nodes.
-#[async_trait]
 pub trait PeerRequestHandler: Send + Sync + 'static {
     /// Returns `None` if the request is unsupported or can't be served now.
-    async fn handle(&self, request: Vec<u8>) -> Option<Vec<u8>>;
+    fn handle(&self, request: Vec<u8>) -> BoxFuture<'_, Option<Vec<u8>>>;
 }
 
 impl LocalPeerService {
@@ -113,132 +112,168 @@ impl LocalPeerService {
     }
 }
 
-#[async_trait]
 impl PeerService for LocalPeerService {
-    async fn heartbeat(&self, caller: Caller) -> Result<HeartbeatResponse, Rejection> {
-        self.admit(&caller, Call::Heartbeat).await?;
-        self.peers.note_heartbeat_request(caller.from);
-        Ok(self.local_heartbeat())
-    }
-
-    async fn vote(
-        &self,
-        caller: Caller,
-        mut request: VoteRequest<TypeConfig>,
-    ) -> Result<VoteResponse<TypeConfig>, Rejection> {
-        self.admit(&caller, Call::Vote).await?;
-        // A transfer overrides the lease of whichever leader this node follows. No safety property relies on the lease.
-        if let Some(leader) = &mut request.leadership_transfer_from {
-            let own = self.consensus.raft.with_raft_state(|core| *core.vote_ref()).await;
-            *leader = own.map_err(|_| Rejection::Halted)?;
-        }
-        self.consensus.raft.vote(request).await.map_err(|_| Rejection::Halted)
-    }
-
-    async fn pre_vote(
-        &self,
-        caller: Caller,
-        request: VoteRequest<TypeConfig>,
-    ) -> Result<VoteResponse<TypeConfig>, Rejection> {
-        self.admit(&caller, Call::PreVote).await?;
-        self.consensus.raft.pre_vote(request).await.map_err(|_| Rejection::Halted)
-    }
-
-    async fn append(&self, caller: Caller, appends: AppendStream) -> Result<AppendResultStream, Rejection> {
-        self.admit(&caller, Call::Append).await?;
-        let peers = Arc::clone(&self.peers);
-        let progress = Arc::clone(&self.consensus.progress);
-        let appends = appends.inspect(move |_| peers.note_append(&caller));
-        let appended = self.consensus.raft.stream_append(appends).inspect(move |appended| {
-            if matches!(appended, Ok(Ok(_))) {
-                progress.note_replicated();
-            }
-        });
-        Ok(Box::pin(appended.map(|appended| appended.map_err(|_| Rejection::Halted))))
-    }
-
-    async fn begin_snapshot(&self, caller: &Caller) -> Result<IncomingSnapshot, Rejection> {
-        self.admit(caller, Call::Snapshot).await?;
-        // Each of the leader's attempts would leave another thread blocked.
-        if self.proposer.fitness.is_disk_hung() {
-            return Err(Rejection::DiskFull);
-        }
-        let snapshots = Arc::clone(&self.snapshots);
-        blocking(move || snapshots.incoming()).await.flatten().map_err(|error| {
-            tracing::error!(%error, "failed to create a file for an incoming snapshot");
-            Rejection::Halted
+    fn heartbeat(&self, caller: Caller) -> BoxFuture<'_, Result<HeartbeatResponse, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller, Call::Heartbeat).await?;
+            self.peers.note_heartbeat_request(caller.from);
+            Ok(self.local_heartbeat())
         })
     }
 
-    async fn install_snapshot(
+    fn vote(
+        &self,
+        caller: Caller,
+        mut request: VoteRequest<TypeConfig>,
+    ) -> BoxFuture<'_, Result<VoteResponse<TypeConfig>, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller, Call::Vote).await?;
+            // A transfer overrides the lease of whichever leader this node follows. No safety property relies on
+            // the lease.
+            if let Some(leader) = &mut request.leadership_transfer_from {
+                let own = self.consensus.raft.with_raft_state(|core| *core.vote_ref()).await;
+                *leader = own.map_err(|_| Rejection::Halted)?;
+            }
+            self.consensus.raft.vote(request).await.map_err(|_| Rejection::Halted)
+        })
+    }
+
+    fn pre_vote(
+        &self,
+        caller: Caller,
+        request: VoteRequest<TypeConfig>,
+    ) -> BoxFuture<'_, Result<VoteResponse<TypeConfig>, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller, Call::PreVote).await?;
+            self.consensus.raft.pre_vote(request).await.map_err(|_| Rejection::Halted)
+        })
+    }
+
+    fn append(
+        &self,
+        caller: Caller,
+        appends: AppendStream,
+    ) -> BoxFuture<'_, Result<AppendResultStream, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller, Call::Append).await?;
+            let peers = Arc::clone(&self.peers);
+            let progress = Arc::clone(&self.consensus.progress);
+            let appends = appends.inspect(move |_| peers.note_append(&caller));
+            let appended = self.consensus.raft.stream_append(appends).inspect(move |appended| {
+                if matches!(appended, Ok(Ok(_))) {
+                    progress.note_replicated();
+                }
+            });
+            let results = appended.map(|appended| appended.map_err(|_| Rejection::Halted));
+            Ok(Box::pin(results) as AppendResultStream)
+        })
+    }
+
+    fn begin_snapshot<'a>(
+        &'a self,
+        caller: &'a Caller,
+    ) -> BoxFuture<'a, Result<IncomingSnapshot, Rejection>> {
+        Box::pin(async move {
+            self.admit(caller, Call::Snapshot).await?;
+            // Each of the leader's attempts would leave another thread blocked.
+            if self.proposer.fitness.is_disk_hung() {
+                return Err(Rejection::DiskFull);
+            }
+            let snapshots = Arc::clone(&self.snapshots);
+            blocking(move || snapshots.incoming()).await.flatten().map_err(|error| {
+                tracing::error!(%error, "failed to create a file for an incoming snapshot");
+                Rejection::Halted
+            })
+        })
+    }
+
+    fn install_snapshot(
         &self,
         caller: Caller,
         vote: Vote,
         received: IncomingSnapshot,
-    ) -> Result<SnapshotResponse<TypeConfig>, Rejection> {
-        self.admit(&caller, Call::Snapshot).await?;
-        let snapshot = open_received(received).await?;
-        self.validate_snapshot(&vote, snapshot.meta.last_log_id)?;
-        self.consensus.raft.install_full_snapshot(vote, snapshot).await.map_err(|_| Rejection::Halted)
+    ) -> BoxFuture<'_, Result<SnapshotResponse<TypeConfig>, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller, Call::Snapshot).await?;
+            let snapshot = open_received(received).await?;
+            self.validate_snapshot(&vote, snapshot.meta.last_log_id)?;
+            self.consensus.raft.install_full_snapshot(vote, snapshot).await.map_err(|_| Rejection::Halted)
+        })
     }
 
-    async fn transfer_leader(
+    fn transfer_leader(
         &self,
         caller: Caller,
         request: TransferLeaderRequest<TypeConfig>,
-    ) -> Result<TransferLeaderResponse<TypeConfig>, Rejection> {
-        self.admit(&caller, Call::TransferLeader).await?;
-        self.consensus.raft.handle_transfer_leader(request).await.map_err(|_| Rejection::Halted)
+    ) -> BoxFuture<'_, Result<TransferLeaderResponse<TypeConfig>, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller, Call::TransferLeader).await?;
+            self.consensus.raft.handle_transfer_leader(request).await.map_err(|_| Rejection::Halted)
+        })
     }
 
-    async fn propose(
+    fn propose(
         &self,
         caller: Caller,
         forwarded: ForwardedCommand,
-    ) -> Result<LeaderResponse<u64>, Rejection> {
-        self.admit(&caller, Call::Propose).await?;
-        if forwarded.origin.node_id != caller.from {
-            return Err(Rejection::Malformed("the proposal's origin does not match the caller"));
-        }
-        if !self.consensus.is_leader() {
-            return Ok(self.not_leader());
-        }
-        Ok(match self.proposer.write_forwarded(forwarded).await? {
-            WriteResult::Committed(index) => LeaderResponse::Done(index),
-            WriteResult::NotLeader => self.not_leader(),
-            WriteResult::Failed(error @ ProposeError::DiskFull) => LeaderResponse::Refused(error.to_string()),
-            WriteResult::Unknown => LeaderResponse::Unavailable("not acknowledged in time".to_owned()),
-            WriteResult::Failed(error) => LeaderResponse::Unavailable(error.to_string()),
+    ) -> BoxFuture<'_, Result<LeaderResponse<u64>, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller, Call::Propose).await?;
+            if forwarded.origin.node_id != caller.from {
+                return Err(Rejection::Malformed("the proposal's origin does not match the caller"));
+            }
+            if !self.consensus.is_leader() {
+                return Ok(self.not_leader());
+            }
+            Ok(match self.proposer.write_forwarded(forwarded).await? {
+                WriteResult::Committed(index) => LeaderResponse::Done(index),
+                WriteResult::NotLeader => self.not_leader(),
+                WriteResult::Failed(error @ ProposeError::DiskFull) => {
+                    LeaderResponse::Refused(error.to_string())
+                }
+                WriteResult::Unknown => LeaderResponse::Unavailable("not acknowledged in time".to_owned()),
+                WriteResult::Failed(error) => LeaderResponse::Unavailable(error.to_string()),
+            })
         })
     }
 
-    async fn read_index(&self, caller: Caller) -> Result<LeaderResponse<u64>, Rejection> {
-        self.admit(&caller, Call::ReadIndex).await?;
-        if !self.consensus.is_leader() {
-            return Ok(self.not_leader());
-        }
-        Ok(match self.read_index.get_for(&caller).await {
-            Ok(index) => LeaderResponse::Done(index),
-            Err(error) => LeaderResponse::Unavailable(error.to_string()),
+    fn read_index(&self, caller: Caller) -> BoxFuture<'_, Result<LeaderResponse<u64>, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller, Call::ReadIndex).await?;
+            if !self.consensus.is_leader() {
+                return Ok(self.not_leader());
+            }
+            Ok(match self.read_index.get_for(&caller).await {
+                Ok(index) => LeaderResponse::Done(index),
+                Err(error) => LeaderResponse::Unavailable(error.to_string()),
+            })
         })
     }
 
-    async fn change_members(
+    fn change_members(
         &self,
         caller: Caller,
         change: MemberChange,
-    ) -> Result<MemberChangeResponse, Rejection> {
-        self.admit(&caller, Call::ChangeMembers).await?;
-        Ok(self.changer.change_as_leader(change).await)
+    ) -> BoxFuture<'_, Result<MemberChangeResponse, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller, Call::ChangeMembers).await?;
+            Ok(self.changer.change_as_leader(change).await)
+        })
     }
 
-    async fn app_request(&self, caller: Caller, request: AppRequest) -> Result<AppResponse, Rejection> {
-        self.admit(&caller, Call::App).await?;
-        let bytes = match self.app_handler.get() {
-            Some(app_handler) => app_handler.handle(request.bytes).await,
-            None => None,
-        };
-        Ok(AppResponse { bytes })
+    fn app_request(
+        &self,
+        caller: Caller,
+        request: AppRequest,
+    ) -> BoxFuture<'_, Result<AppResponse, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller, Call::App).await?;
+            let bytes = match self.app_handler.get() {
+                Some(app_handler) => app_handler.handle(request.bytes).await,
+                None => None,
+            };
+            Ok(AppResponse { bytes })
+        })
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use hyperion_vault_cluster::{Impairment, Standing};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -29,7 +30,6 @@ const OUTAGE_CURRENT_FOR: Duration = Duration::from_secs(5);
 const OUTAGE_SHARED_WITHIN: Duration = Duration::from_secs(12 * 3_600);
 
 /// What only the server around a node knows about its fitness. No method may block.
-#[async_trait::async_trait]
 pub trait Host: Send + Sync {
     /// While a write to the audit log is running or keeps failing, returns a number that changes with any progress.
     fn pending_audit_write(&self) -> Option<u64>;
@@ -38,7 +38,9 @@ pub trait Host: Send + Sync {
     fn drain_time(&self) -> Duration;
 
     /// Called on the leader once a member's clients have moved, just before its removal. It must return within seconds.
-    async fn before_removal(&self, _node_id: u64) {}
+    fn before_removal(&self, _node_id: u64) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
 }
 
 pub(crate) struct Fitness {

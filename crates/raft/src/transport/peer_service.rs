@@ -2,8 +2,8 @@
 
 use std::pin::Pin;
 
-use async_trait::async_trait;
 use futures::Stream;
+use futures::future::BoxFuture;
 use openraft::raft::{
     AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
@@ -24,57 +24,65 @@ pub(crate) type AppendResultStream =
 
 /// Handles peer requests. The listener checks the certificate, the target ID and the message size; the implementation
 /// checks everything else.
-#[async_trait]
 pub(crate) trait PeerService: Send + Sync + 'static {
-    async fn heartbeat(&self, caller: Caller) -> Result<HeartbeatResponse, Rejection>;
+    fn heartbeat(&self, caller: Caller) -> BoxFuture<'_, Result<HeartbeatResponse, Rejection>>;
 
-    async fn vote(
+    fn vote(
         &self,
         caller: Caller,
         request: VoteRequest<TypeConfig>,
-    ) -> Result<VoteResponse<TypeConfig>, Rejection>;
+    ) -> BoxFuture<'_, Result<VoteResponse<TypeConfig>, Rejection>>;
 
-    async fn pre_vote(
+    fn pre_vote(
         &self,
         caller: Caller,
         request: VoteRequest<TypeConfig>,
-    ) -> Result<VoteResponse<TypeConfig>, Rejection>;
+    ) -> BoxFuture<'_, Result<VoteResponse<TypeConfig>, Rejection>>;
 
-    async fn append(&self, caller: Caller, appends: AppendStream) -> Result<AppendResultStream, Rejection>;
+    fn append(
+        &self,
+        caller: Caller,
+        appends: AppendStream,
+    ) -> BoxFuture<'_, Result<AppendResultStream, Rejection>>;
 
     /// Admits a snapshot transfer and returns the file to receive it into.
-    async fn begin_snapshot(&self, caller: &Caller) -> Result<IncomingSnapshot, Rejection>;
+    fn begin_snapshot<'a>(&'a self, caller: &'a Caller)
+    -> BoxFuture<'a, Result<IncomingSnapshot, Rejection>>;
 
     /// Verifies and installs a fully received snapshot.
-    async fn install_snapshot(
+    fn install_snapshot(
         &self,
         caller: Caller,
         vote: Vote,
         received: IncomingSnapshot,
-    ) -> Result<SnapshotResponse<TypeConfig>, Rejection>;
+    ) -> BoxFuture<'_, Result<SnapshotResponse<TypeConfig>, Rejection>>;
 
-    async fn transfer_leader(
+    fn transfer_leader(
         &self,
         caller: Caller,
         request: TransferLeaderRequest<TypeConfig>,
-    ) -> Result<TransferLeaderResponse<TypeConfig>, Rejection>;
+    ) -> BoxFuture<'_, Result<TransferLeaderResponse<TypeConfig>, Rejection>>;
 
     /// Commits a forwarded command and returns its log index.
-    async fn propose(
+    fn propose(
         &self,
         caller: Caller,
         forwarded: ForwardedCommand,
-    ) -> Result<LeaderResponse<u64>, Rejection>;
+    ) -> BoxFuture<'_, Result<LeaderResponse<u64>, Rejection>>;
 
     /// Returns an index that covers every change acknowledged before the call.
-    async fn read_index(&self, caller: Caller) -> Result<LeaderResponse<u64>, Rejection>;
+    fn read_index(&self, caller: Caller) -> BoxFuture<'_, Result<LeaderResponse<u64>, Rejection>>;
 
-    async fn change_members(
+    fn change_members(
         &self,
         caller: Caller,
         change: MemberChange,
-    ) -> Result<MemberChangeResponse, Rejection>;
+    ) -> BoxFuture<'_, Result<MemberChangeResponse, Rejection>>;
 
     /// Handles an application request.
-    async fn app_request(&self, caller: Caller, request: AppRequest) -> Result<AppResponse, Rejection>;
+    fn app_request(
+        &self,
+        caller: Caller,
+        request: AppRequest,
+    ) -> BoxFuture<'_, Result<AppResponse, Rejection>>;
 }

@@ -1,6 +1,6 @@
 //! Connects the AWS auth method and secrets engine to STS and IAM.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_aws::{
     Ambient, AwsApi, CallError, ConfigError, CredentialError, Credentials, Environment, FETCH_MAX,
     REGION_DEFAULT, Region, Reply, Request, Service, Transport,
@@ -38,29 +38,40 @@ impl HttpsAwsApi {
     }
 }
 
-#[async_trait]
 impl AwsApi for HttpsAwsApi {
-    async fn look_up_host(&self, request: &Request) {
-        if let Ok((_, transport)) = self.loaded().await {
-            transport.look_up_host(request).await;
-        }
+    fn look_up_host<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if let Ok((_, transport)) = self.loaded().await {
+                transport.look_up_host(request).await;
+            }
+        })
     }
 
-    async fn send(&self, request: &Request) -> Result<Reply, CallError> {
-        let (_, transport) = self.loaded().await.map_err(unavailable)?;
-        transport.send(request).await
+    fn send<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, Result<Reply, CallError>> {
+        Box::pin(async move {
+            let (_, transport) = self.loaded().await.map_err(unavailable)?;
+            transport.send(request).await
+        })
     }
 
-    async fn endpoint(&self, service: Service, region: &Region) -> Result<String, CallError> {
-        let (environment, _) = self.loaded().await.map_err(unavailable)?;
-        environment.endpoint(service, region, self.uses_s3).map_err(unavailable)
+    fn endpoint<'a>(
+        &'a self,
+        service: Service,
+        region: &'a Region,
+    ) -> BoxFuture<'a, Result<String, CallError>> {
+        Box::pin(async move {
+            let (environment, _) = self.loaded().await.map_err(unavailable)?;
+            environment.endpoint(service, region, self.uses_s3).map_err(unavailable)
+        })
     }
 
-    async fn region(&self) -> Region {
-        let loaded = self.loaded().await.ok();
-        loaded
-            .and_then(|(environment, _)| Region::parse(environment.configured_region()?))
-            .unwrap_or_default()
+    fn region(&self) -> BoxFuture<'_, Region> {
+        Box::pin(async move {
+            let loaded = self.loaded().await.ok();
+            loaded
+                .and_then(|(environment, _)| Region::parse(environment.configured_region()?))
+                .unwrap_or_default()
+        })
     }
 
     fn endpoint_advice(&self, service: Service) -> Option<&'static str> {
@@ -72,14 +83,16 @@ impl AwsApi for HttpsAwsApi {
         environment.inherits_endpoint(service).then_some(advice)
     }
 
-    async fn own_credentials(&self) -> Result<Credentials, CredentialError> {
-        let (environment, _) =
-            self.loaded().await.map_err(|error| CredentialError::Invalid(error.to_string()))?;
-        let load = || async {
-            let region = environment.region(None).await;
-            environment.credentials(region.as_deref().unwrap_or(REGION_DEFAULT), FETCH_MAX)
-        };
-        self.ambient.get_or_init(load).await.get().await
+    fn own_credentials(&self) -> BoxFuture<'_, Result<Credentials, CredentialError>> {
+        Box::pin(async move {
+            let (environment, _) =
+                self.loaded().await.map_err(|error| CredentialError::Invalid(error.to_string()))?;
+            let load = || async {
+                let region = environment.region(None).await;
+                environment.credentials(region.as_deref().unwrap_or(REGION_DEFAULT), FETCH_MAX)
+            };
+            self.ambient.get_or_init(load).await.get().await
+        })
     }
 
     fn count_refusal(&self) {

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{LookupIpStrategy, NameServerConfig, ResolveHosts, ResolverConfig};
 use hickory_resolver::net::NetError;
@@ -63,54 +63,67 @@ fn request_failure(error: outbound::Error) -> String {
     }
 }
 
-#[async_trait]
 impl ChallengeNetwork for Challenges {
-    async fn addresses(&self, name: &str, resolver: Option<SocketAddr>) -> Result<Vec<IpAddr>, String> {
-        let found = resolver_at(resolver)?
-            .lookup_ip(format!("{name}."))
-            .await
-            .map_err(|error| lookup_failure(&error))?;
-        Ok(found.iter().collect())
+    fn addresses<'a>(
+        &'a self,
+        name: &'a str,
+        resolver: Option<SocketAddr>,
+    ) -> BoxFuture<'a, Result<Vec<IpAddr>, String>> {
+        Box::pin(async move {
+            let found = resolver_at(resolver)?
+                .lookup_ip(format!("{name}."))
+                .await
+                .map_err(|error| lookup_failure(&error))?;
+            Ok(found.iter().collect())
+        })
     }
 
-    async fn text_records(&self, name: &str, resolver: Option<SocketAddr>) -> Result<Vec<Vec<u8>>, String> {
-        let found = resolver_at(resolver)?
-            .txt_lookup(format!("{name}."))
-            .await
-            .map_err(|error| lookup_failure(&error))?;
-        let texts = found.answers().iter().filter_map(|record| match &record.data {
-            RData::TXT(text) => Some(text.txt_data.concat()),
-            _ => None,
-        });
-        Ok(texts.collect())
+    fn text_records<'a>(
+        &'a self,
+        name: &'a str,
+        resolver: Option<SocketAddr>,
+    ) -> BoxFuture<'a, Result<Vec<Vec<u8>>, String>> {
+        Box::pin(async move {
+            let found = resolver_at(resolver)?
+                .txt_lookup(format!("{name}."))
+                .await
+                .map_err(|error| lookup_failure(&error))?;
+            let texts = found.answers().iter().filter_map(|record| match &record.data {
+                RData::TXT(text) => Some(text.txt_data.concat()),
+                _ => None,
+            });
+            Ok(texts.collect())
+        })
     }
 
-    async fn fetch(
-        &self,
-        url: &str,
-        addresses: &[SocketAddr],
+    fn fetch<'a>(
+        &'a self,
+        url: &'a str,
+        addresses: &'a [SocketAddr],
         body_bytes_max: usize,
-    ) -> Result<Fetched, String> {
-        let client = Client::new(Settings {
-            connect_timeout: CONNECT_TIMEOUT,
-            // A server that redirects to HTTPS may not have a valid certificate yet. The proof is in the body.
-            trusted: Trusted::DangerAnyServer,
-            route: Route::Addresses(addresses.to_vec()),
-            ..Settings::new(Some(REQUEST_TIMEOUT))
-        });
-        let request = client.request(Method::GET, url).map_err(request_failure)?;
-        let request = request.header(USER_AGENT, "hyperion-vault ACME validation");
-        let response = client.send(request).await.map_err(|error| request_failure(error.into()))?;
-        let status = response.status();
-        if status.is_redirection()
-            && let Some(Ok(location)) = response.headers().get(LOCATION).map(|value| value.to_str())
-        {
-            return Ok(Fetched::Redirect(location.to_owned()));
-        }
-        if !status.is_success() {
-            return Err(format!("the server answered with status {}", status.as_u16()));
-        }
-        let reply = outbound::Reply::read(response, body_bytes_max).await.map_err(request_failure)?;
-        Ok(Fetched::Body(reply.body.to_vec()))
+    ) -> BoxFuture<'a, Result<Fetched, String>> {
+        Box::pin(async move {
+            let client = Client::new(Settings {
+                connect_timeout: CONNECT_TIMEOUT,
+                // A server that redirects to HTTPS may not have a valid certificate yet. The proof is in the body.
+                trusted: Trusted::DangerAnyServer,
+                route: Route::Addresses(addresses.to_vec()),
+                ..Settings::new(Some(REQUEST_TIMEOUT))
+            });
+            let request = client.request(Method::GET, url).map_err(request_failure)?;
+            let request = request.header(USER_AGENT, "hyperion-vault ACME validation");
+            let response = client.send(request).await.map_err(|error| request_failure(error.into()))?;
+            let status = response.status();
+            if status.is_redirection()
+                && let Some(Ok(location)) = response.headers().get(LOCATION).map(|value| value.to_str())
+            {
+                return Ok(Fetched::Redirect(location.to_owned()));
+            }
+            if !status.is_success() {
+                return Err(format!("the server answered with status {}", status.as_u16()));
+            }
+            let reply = outbound::Reply::read(response, body_bytes_max).await.map_err(request_failure)?;
+            Ok(Fetched::Body(reply.body.to_vec()))
+        })
     }
 }

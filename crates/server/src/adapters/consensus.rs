@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::ports::{CompactionStatus, Consensus, KmsFinding, ProposeError, View};
 use hyperion_vault_core::state::{Command, Outcome};
 use hyperion_vault_raft::{CatchUpStatus, Node, PROPOSE_TIMEOUT, Standing};
@@ -11,7 +11,6 @@ use tracing::Instrument;
 
 pub struct RaftConsensus(pub Arc<Node>);
 
-#[async_trait]
 impl Consensus for RaftConsensus {
     fn view(&self) -> View {
         self.0.view()
@@ -23,22 +22,33 @@ impl Consensus for RaftConsensus {
         (view, index)
     }
 
-    async fn propose(&self, command: Command) -> Result<Outcome, ProposeError> {
-        self.propose_within(command, PROPOSE_TIMEOUT).await
+    fn propose(&self, command: Command) -> BoxFuture<'_, Result<Outcome, ProposeError>> {
+        self.propose_within(command, PROPOSE_TIMEOUT)
     }
 
-    async fn propose_within(&self, command: Command, limit: Duration) -> Result<Outcome, ProposeError> {
-        let result = self.0.propose_within(command, limit).instrument(tracing::debug_span!("propose")).await;
-        result.map(|applied| applied.outcome)
+    fn propose_within(
+        &self,
+        command: Command,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<Outcome, ProposeError>> {
+        Box::pin(async move {
+            let result =
+                self.0.propose_within(command, limit).instrument(tracing::debug_span!("propose")).await;
+            result.map(|applied| applied.outcome)
+        })
     }
 
-    async fn barrier(&self) -> Result<(), ProposeError> {
-        let result = self.0.barrier().instrument(tracing::debug_span!("barrier")).await;
-        result.map(|_| ())
+    fn barrier(&self) -> BoxFuture<'_, Result<(), ProposeError>> {
+        Box::pin(async move {
+            let result = self.0.barrier().instrument(tracing::debug_span!("barrier")).await;
+            result.map(|_| ())
+        })
     }
 
-    async fn try_read_index(&self, limit: Duration) -> Option<u64> {
-        self.0.try_read_index(limit).instrument(tracing::debug_span!("barrier")).await
+    fn try_read_index(&self, limit: Duration) -> BoxFuture<'_, Option<u64>> {
+        Box::pin(
+            async move { self.0.try_read_index(limit).instrument(tracing::debug_span!("barrier")).await },
+        )
     }
 
     fn has_reachable_leader(&self) -> bool {
@@ -72,8 +82,10 @@ impl Consensus for RaftConsensus {
         self.0.staleness()
     }
 
-    async fn wait_applied(&self, index: u64, limit: Duration) -> bool {
-        self.0.wait_applied(index, limit).instrument(tracing::debug_span!("wait_applied")).await.is_ok()
+    fn wait_applied(&self, index: u64, limit: Duration) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            self.0.wait_applied(index, limit).instrument(tracing::debug_span!("wait_applied")).await.is_ok()
+        })
     }
 
     fn applied_index(&self) -> u64 {

@@ -1,6 +1,6 @@
 //! Runs CPU-intensive jobs on tokio's blocking threads.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::ports::BlockingExecutor;
 
 pub struct TokioExecutor;
@@ -13,11 +13,12 @@ impl TokioExecutor {
     }
 }
 
-#[async_trait]
 impl BlockingExecutor for TokioExecutor {
-    async fn run(&self, job: Box<dyn FnOnce() + Send>) {
-        if let Err(error) = tokio::task::spawn_blocking(job).await {
-            tracing::error!(panicked = error.is_panic(), "a CPU-intensive job did not finish");
-        }
+    fn run(&self, job: Box<dyn FnOnce() + Send>) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Err(error) = tokio::task::spawn_blocking(job).await {
+                tracing::error!(panicked = error.is_panic(), "a CPU-intensive job did not finish");
+            }
+        })
     }
 }

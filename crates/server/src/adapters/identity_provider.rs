@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_auth::OAuthError;
 use hyperion_vault_auth_methods::{IdentityProvider, KubernetesApi, ProviderError, ProviderRequest};
 use hyperion_vault_outbound::{Client, Reply, Settings, Trusted};
@@ -70,48 +70,64 @@ fn new_client(ca_pem: Option<&str>) -> Result<Client, ProviderError> {
     Ok(Client::new(Settings { trusted, ..Settings::new(Some(REQUEST_TIMEOUT)) }))
 }
 
-#[async_trait]
 impl IdentityProvider for HttpsIdentityProvider {
-    async fn document(&self, url: &str, ca_pem: Option<&str>) -> Result<Vec<u8>, ProviderError> {
-        let client = self.client(ca_pem)?;
-        let request = client.request(Method::GET, url).map_err(unavailable)?.header(ACCEPT, DOCUMENT_TYPES);
-        Ok(body(client.fetch(request, RESPONSE_BYTES_MAX).await.map_err(unavailable)?)?.to_vec())
+    fn document<'a>(
+        &'a self,
+        url: &'a str,
+        ca_pem: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<Vec<u8>, ProviderError>> {
+        Box::pin(async move {
+            let client = self.client(ca_pem)?;
+            let request =
+                client.request(Method::GET, url).map_err(unavailable)?.header(ACCEPT, DOCUMENT_TYPES);
+            Ok(body(client.fetch(request, RESPONSE_BYTES_MAX).await.map_err(unavailable)?)?.to_vec())
+        })
     }
 
-    async fn request(&self, params: ProviderRequest<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
-        let client = self.client(params.ca_pem)?;
-        let method = if params.form.is_some() { Method::POST } else { Method::GET };
-        let mut request =
-            client.request(method, params.url).map_err(unavailable)?.header(ACCEPT, "application/json");
-        if let Some(form) = &params.form {
-            request = request
-                .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
-                .body(form.as_bytes().to_vec());
-        }
-        if let Some(authorization) = &params.authorization {
-            request = request.header(AUTHORIZATION, sensitive(authorization).ok_or(ProviderError::Refused)?);
-        }
-        let reply = client
-            .fetch(request, SECRET_RESPONSE_BYTES_MAX)
-            .await
-            .and_then(Reply::unless_gateway_page)
-            .map_err(unavailable)?;
-        if matches!(reply.status, 400 | 401 | 403) {
-            return Err(oauth_failure(reply.status, &reply.body));
-        }
-        body(reply)
+    fn request<'a>(
+        &'a self,
+        params: ProviderRequest<'a>,
+    ) -> BoxFuture<'a, Result<Zeroizing<Vec<u8>>, ProviderError>> {
+        Box::pin(async move {
+            let client = self.client(params.ca_pem)?;
+            let method = if params.form.is_some() { Method::POST } else { Method::GET };
+            let mut request =
+                client.request(method, params.url).map_err(unavailable)?.header(ACCEPT, "application/json");
+            if let Some(form) = &params.form {
+                request = request
+                    .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
+                    .body(form.as_bytes().to_vec());
+            }
+            if let Some(authorization) = &params.authorization {
+                request =
+                    request.header(AUTHORIZATION, sensitive(authorization).ok_or(ProviderError::Refused)?);
+            }
+            let reply = client
+                .fetch(request, SECRET_RESPONSE_BYTES_MAX)
+                .await
+                .and_then(Reply::unless_gateway_page)
+                .map_err(unavailable)?;
+            if matches!(reply.status, 400 | 401 | 403) {
+                return Err(oauth_failure(reply.status, &reply.body));
+            }
+            body(reply)
+        })
     }
 
-    async fn review_token(
-        &self,
-        api: KubernetesApi<'_>,
+    fn review_token<'a>(
+        &'a self,
+        api: KubernetesApi<'a>,
         review: Zeroizing<Vec<u8>>,
-    ) -> Result<Vec<u8>, ProviderError> {
-        self.kubernetes(api, REVIEWS_PATH, Some(review.as_slice())).await
+    ) -> BoxFuture<'a, Result<Vec<u8>, ProviderError>> {
+        Box::pin(async move { self.kubernetes(api, REVIEWS_PATH, Some(review.as_slice())).await })
     }
 
-    async fn namespace(&self, api: KubernetesApi<'_>, name: &str) -> Result<Vec<u8>, ProviderError> {
-        self.kubernetes(api, &format!("/api/v1/namespaces/{name}"), None).await
+    fn namespace<'a>(
+        &'a self,
+        api: KubernetesApi<'a>,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<u8>, ProviderError>> {
+        Box::pin(async move { self.kubernetes(api, &format!("/api/v1/namespaces/{name}"), None).await })
     }
 
     fn count_refusal(&self) {

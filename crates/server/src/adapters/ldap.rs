@@ -8,8 +8,8 @@ use std::io;
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, OnceLock};
 
-use async_trait::async_trait;
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use hyperion_vault_auth_methods::ldap::{Aliases, Connection, Directory, DirectoryError, Entry, Search, Tls};
 use hyperion_vault_trust::{Identity, client_config_with_versions, parse_certificates, system_certificates};
 use ldap3::adapters::{Adapter, EntriesOnly, PagedResults};
@@ -58,7 +58,6 @@ fn has_identity(tls: Tls<'_>) -> bool {
     !tls.client_certificate.is_empty() || !tls.client_key.is_empty()
 }
 
-#[async_trait]
 impl Directory for LdapDirectory {
     fn check_tls(&self, tls: Tls<'_>) -> Result<(), String> {
         if tls.danger_skips_verification && (has_identity(tls) || tls.requires_version_1_3) {
@@ -79,20 +78,28 @@ impl Directory for LdapDirectory {
         self.refusals.inc();
     }
 
-    async fn look_up(&self, url: &str) {
-        if let Ok(url) = Url::parse(url) {
-            // `connect` reports a failure.
-            let _ = transport::resolve(&url).await;
-        }
+    fn look_up<'a>(&'a self, url: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if let Ok(url) = Url::parse(url) {
+                // `connect` reports a failure.
+                let _ = transport::resolve(&url).await;
+            }
+        })
     }
 
-    async fn connect(&self, url: &str, tls: Tls<'_>) -> Result<Box<dyn Connection>, DirectoryError> {
-        let tls = (tls.uses_starttls || url.starts_with("ldaps:")).then(|| self.tls_config(tls));
-        let tls = tls.transpose().map_err(DirectoryError::Connection)?;
-        match LdapConnection::open(url, tls).await {
-            Ok(connection) => Ok(Box::new(connection)),
-            Err(error) => Err(DirectoryError::Connection(error.to_string())),
-        }
+    fn connect<'a>(
+        &'a self,
+        url: &'a str,
+        tls: Tls<'a>,
+    ) -> BoxFuture<'a, Result<Box<dyn Connection>, DirectoryError>> {
+        Box::pin(async move {
+            let tls = (tls.uses_starttls || url.starts_with("ldaps:")).then(|| self.tls_config(tls));
+            let tls = tls.transpose().map_err(DirectoryError::Connection)?;
+            match LdapConnection::open(url, tls).await {
+                Ok(connection) => Ok(Box::new(connection) as Box<dyn Connection>),
+                Err(error) => Err(DirectoryError::Connection(error.to_string())),
+            }
+        })
     }
 }
 
@@ -126,17 +133,21 @@ impl LdapConnection {
     }
 }
 
-#[async_trait]
 impl Connection for LdapConnection {
-    async fn bind(&mut self, name: &str, password: &str) -> Result<(), DirectoryError> {
-        let ldap = &mut self.ldap;
-        guarded(&self.failure, async { ldap.simple_bind(name, password).await?.success().map(drop) }).await
+    fn bind<'a>(&'a mut self, name: &'a str, password: &'a str) -> BoxFuture<'a, Result<(), DirectoryError>> {
+        Box::pin(async move {
+            let ldap = &mut self.ldap;
+            guarded(&self.failure, async { ldap.simple_bind(name, password).await?.success().map(drop) })
+                .await
+        })
     }
 
-    async fn search(&mut self, search: Search<'_>) -> Result<Vec<Entry>, DirectoryError> {
-        guarded(&self.failure, entries(&mut self.ldap, search).boxed())
-            .await?
-            .ok_or(DirectoryError::TooManyEntries)
+    fn search<'a>(&'a mut self, search: Search<'a>) -> BoxFuture<'a, Result<Vec<Entry>, DirectoryError>> {
+        Box::pin(async move {
+            guarded(&self.failure, entries(&mut self.ldap, search).boxed())
+                .await?
+                .ok_or(DirectoryError::TooManyEntries)
+        })
     }
 }
 

@@ -2,19 +2,18 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::ports::{ClusterStatus, MemberChange, Membership, MembershipError};
 use hyperion_vault_raft::Node;
 
 pub struct RaftMembership(pub Arc<Node>);
 
-#[async_trait]
 impl Membership for RaftMembership {
     fn status(&self) -> ClusterStatus {
         self.0.cluster()
     }
 
-    async fn change(&self, change: MemberChange) -> Result<(), MembershipError> {
-        self.0.change_members(change).await
+    fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), MembershipError>> {
+        self.0.change_members(change)
     }
 }

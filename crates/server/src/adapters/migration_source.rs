@@ -5,8 +5,8 @@ use std::collections::btree_map::Entry;
 use std::fmt::Display;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::time::parse_rfc3339;
 use hyperion_vault_app::access::logins::transition::{
@@ -70,50 +70,8 @@ impl HttpsMigrationSource {
         };
         Ok(Session { server, client, refusals: &self.refusals, _slot })
     }
-}
 
-fn new_client(ca: Option<&str>, own: Option<&str>) -> Result<Client, SourceError> {
-    let trusted = ca.map(|pem| parse_certificates(pem.as_bytes())).transpose().map_err(unreachable)?;
-    let identity =
-        own.map(|pem| Identity::parse(pem.as_bytes(), pem.as_bytes())).transpose().map_err(unreachable)?;
-    let trusted = trusted.map_or(Trusted::System, Trusted::Only);
-    Ok(Client::new(Settings { trusted, identity, ..Settings::new(Some(REQUEST_TIMEOUT)) }))
-}
-
-#[async_trait]
-impl MigrationSource for HttpsMigrationSource {
-    async fn token_ttl(&self, server: &SourceServer) -> Result<Option<Seconds>, SourceError> {
-        self.open(server).await?.token_ttl().await
-    }
-
-    async fn accessors(&self, server: &SourceServer, role: &str) -> Result<Vec<String>, SourceError> {
-        let path = format!("auth/{}/role/{role}/secret-id", server.mount);
-        let reply = self.open(server).await?.ask(&path, Call::List).await?;
-        if reply.is_missing() {
-            return Ok(Vec::new());
-        }
-        Ok(reply.data::<Listing>("list secret IDs")?.keys)
-    }
-
-    async fn secret_id(
-        &self,
-        server: &SourceServer,
-        role: &str,
-        selector: SecretIdSelector<'_>,
-    ) -> Result<Option<SourceSecretId>, SourceError> {
-        let (folder, field) = match selector {
-            SecretIdSelector::SecretId(value) => ("secret-id", ("secret_id", value)),
-            SecretIdSelector::Accessor(accessor) => ("secret-id-accessor", ("secret_id_accessor", accessor)),
-        };
-        let path = format!("auth/{}/role/{role}/{folder}/lookup", server.mount);
-        let reply = self.open(server).await?.ask(&path, Call::Write(&[field])).await?;
-        if reply.is_missing() {
-            return Ok(None);
-        }
-        reply.data::<Lookup>("look up a secret ID")?.parse().map(Some).ok_or_else(unreadable)
-    }
-
-    async fn log_in(
+    async fn try_login(
         &self,
         server: &SourceServer,
         login: SourceLogin<'_>,
@@ -147,6 +105,68 @@ impl MigrationSource for HttpsMigrationSource {
             return Ok(SourceAnswer::NeedsMfa);
         }
         session.revoke(&auth).await.map(|()| SourceAnswer::Accepted)
+    }
+}
+
+fn new_client(ca: Option<&str>, own: Option<&str>) -> Result<Client, SourceError> {
+    let trusted = ca.map(|pem| parse_certificates(pem.as_bytes())).transpose().map_err(unreachable)?;
+    let identity =
+        own.map(|pem| Identity::parse(pem.as_bytes(), pem.as_bytes())).transpose().map_err(unreachable)?;
+    let trusted = trusted.map_or(Trusted::System, Trusted::Only);
+    Ok(Client::new(Settings { trusted, identity, ..Settings::new(Some(REQUEST_TIMEOUT)) }))
+}
+
+impl MigrationSource for HttpsMigrationSource {
+    fn token_ttl<'a>(
+        &'a self,
+        server: &'a SourceServer,
+    ) -> BoxFuture<'a, Result<Option<Seconds>, SourceError>> {
+        Box::pin(async move { self.open(server).await?.token_ttl().await })
+    }
+
+    fn accessors<'a>(
+        &'a self,
+        server: &'a SourceServer,
+        role: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<String>, SourceError>> {
+        Box::pin(async move {
+            let path = format!("auth/{}/role/{role}/secret-id", server.mount);
+            let reply = self.open(server).await?.ask(&path, Call::List).await?;
+            if reply.is_missing() {
+                return Ok(Vec::new());
+            }
+            Ok(reply.data::<Listing>("list secret IDs")?.keys)
+        })
+    }
+
+    fn secret_id<'a>(
+        &'a self,
+        server: &'a SourceServer,
+        role: &'a str,
+        selector: SecretIdSelector<'a>,
+    ) -> BoxFuture<'a, Result<Option<SourceSecretId>, SourceError>> {
+        Box::pin(async move {
+            let (folder, field) = match selector {
+                SecretIdSelector::SecretId(value) => ("secret-id", ("secret_id", value)),
+                SecretIdSelector::Accessor(accessor) => {
+                    ("secret-id-accessor", ("secret_id_accessor", accessor))
+                }
+            };
+            let path = format!("auth/{}/role/{role}/{folder}/lookup", server.mount);
+            let reply = self.open(server).await?.ask(&path, Call::Write(&[field])).await?;
+            if reply.is_missing() {
+                return Ok(None);
+            }
+            reply.data::<Lookup>("look up a secret ID")?.parse().map(Some).ok_or_else(unreadable)
+        })
+    }
+
+    fn log_in<'a>(
+        &'a self,
+        server: &'a SourceServer,
+        login: SourceLogin<'a>,
+    ) -> BoxFuture<'a, Result<SourceAnswer, SourceError>> {
+        Box::pin(self.try_login(server, login))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app_operations::notifications::{Failure, Outgoing, Transport, Undelivered};
 use hyperion_vault_outbound::{Client, Error, Settings, is_loopback};
 use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
@@ -19,7 +19,6 @@ impl Default for HttpsTransport {
     }
 }
 
-#[async_trait]
 impl Transport for HttpsTransport {
     fn check_url(&self, url: &str) -> Result<(), String> {
         let url = Url::parse(url).map_err(|error| format!("the URL is invalid: {error}"))?;
@@ -30,18 +29,21 @@ impl Transport for HttpsTransport {
         }
     }
 
-    async fn send(&self, request: Outgoing<'_>) -> Result<(), Undelivered> {
-        let response = self.exchange(&request).await.map_err(|error| unreachable(&error, request.url))?;
-        let cause = match response.status().as_u16() {
-            200..=299 => return Ok(()),
-            status @ 300..=399 => {
-                format!("the destination responded with status {status}, and redirects are not followed")
-            }
-            status => format!("the destination responded with status {status}"),
-        };
-        let secs = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-        let failure = failure_of(response.status().as_u16());
-        Err(Undelivered { failure, cause, retry_after: secs.map(Duration::from_secs) })
+    fn send<'a>(&'a self, request: Outgoing<'a>) -> BoxFuture<'a, Result<(), Undelivered>> {
+        Box::pin(async move {
+            let response = self.exchange(&request).await.map_err(|error| unreachable(&error, request.url))?;
+            let cause = match response.status().as_u16() {
+                200..=299 => return Ok(()),
+                status @ 300..=399 => {
+                    format!("the destination responded with status {status}, and redirects are not followed")
+                }
+                status => format!("the destination responded with status {status}"),
+            };
+            let secs =
+                response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+            let failure = failure_of(response.status().as_u16());
+            Err(Undelivered { failure, cause, retry_after: secs.map(Duration::from_secs) })
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::keys::master_move;
 use hyperion_vault_app::ports::Peers;
 use hyperion_vault_app_governance::record::AccessRecord;
@@ -17,7 +17,6 @@ use hyperion_vault_raft::{Node, PeerRequestHandler};
 /// Sends requests to other members.
 pub struct RaftPeers(pub Arc<Node>);
 
-#[async_trait]
 impl Peers for RaftPeers {
     fn own_id(&self) -> u64 {
         self.0.node_id()
@@ -29,8 +28,13 @@ impl Peers for RaftPeers {
         others.filter(|node_id| *node_id != self.0.node_id()).collect()
     }
 
-    async fn request(&self, node: u64, request: Vec<u8>, limit: Duration) -> Result<Vec<u8>, String> {
-        self.0.call_peer(node, request, limit).await
+    fn request(
+        &self,
+        node: u64,
+        request: Vec<u8>,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<Vec<u8>, String>> {
+        self.0.call_peer(node, request, limit)
     }
 }
 
@@ -46,30 +50,31 @@ pub struct PeerHandler {
     pub problems: Weak<Problems>,
 }
 
-#[async_trait]
 impl PeerRequestHandler for PeerHandler {
-    async fn handle(&self, request: Vec<u8>) -> Option<Vec<u8>> {
-        if let Some(response) =
-            self.verifier.upgrade().and_then(|verifier| verifier.handle_peer_request(&request))
-        {
-            return Some(response);
-        }
-        if let Some(problems) = self.problems.upgrade()
-            && let Some(response) = problems.handle_peer_request(&request).await
-        {
-            return Some(response);
-        }
-        if let Some(record) = self.access_record.upgrade()
-            && let Some(response) = record.handle_peer_request(&request).await
-        {
-            return Some(response);
-        }
-        if let Some(response) = self.branch_keys.handle(&request).await {
-            return Some(response);
-        }
-        match master_move::handle_peer_request(&*self.keys, &request).await {
-            Some(response) => Some(response),
-            None => self.audit_trail.handle(&request).await,
-        }
+    fn handle(&self, request: Vec<u8>) -> BoxFuture<'_, Option<Vec<u8>>> {
+        Box::pin(async move {
+            if let Some(response) =
+                self.verifier.upgrade().and_then(|verifier| verifier.handle_peer_request(&request))
+            {
+                return Some(response);
+            }
+            if let Some(problems) = self.problems.upgrade()
+                && let Some(response) = problems.handle_peer_request(&request).await
+            {
+                return Some(response);
+            }
+            if let Some(record) = self.access_record.upgrade()
+                && let Some(response) = record.handle_peer_request(&request).await
+            {
+                return Some(response);
+            }
+            if let Some(response) = self.branch_keys.handle(&request).await {
+                return Some(response);
+            }
+            match master_move::handle_peer_request(&*self.keys, &request).await {
+                Some(response) => Some(response),
+                None => self.audit_trail.handle(&request).await,
+            }
+        })
     }
 }

@@ -10,9 +10,9 @@ use std::io::Read;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::TryStreamExt;
+use futures::future::BoxFuture;
 use hyperion_vault_app::progress;
 use hyperion_vault_app_operations::backup::{BackupStore, SpooledBackup, StoreError, StoredFile};
 use hyperion_vault_telemetry::root_cause::root_cause;
@@ -187,61 +187,73 @@ async fn send_parts(upload: &mut WriteMultipart, content: &mut impl Read) -> Res
     }
 }
 
-#[async_trait]
 impl BackupStore for S3Backups {
     fn location(&self) -> String {
         format!("s3://{}/{}", self.location.bucket, self.location.prefix)
     }
 
-    async fn list(&self) -> Result<Vec<StoredFile>, StoreError> {
-        let prefix = (!self.location.prefix.is_empty()).then(|| Path::from(self.location.prefix.as_str()));
-        let prefix = prefix.as_ref();
-        let list =
-            |store: Arc<Store>| async move { store.s3.list_with_delimiter(prefix).await.map_err(failed) };
-        let listed = self.bucket().await?.run(list).await?;
-        let files = listed.objects.iter().filter_map(|object| {
-            Some(StoredFile { name: object.location.filename()?.to_owned(), bytes: object.size })
-        });
-        let unverified = self.unverified();
-        Ok(files.filter(|file| !unverified.contains(&file.name)).collect())
+    fn list(&self) -> BoxFuture<'_, Result<Vec<StoredFile>, StoreError>> {
+        Box::pin(async move {
+            let prefix =
+                (!self.location.prefix.is_empty()).then(|| Path::from(self.location.prefix.as_str()));
+            let prefix = prefix.as_ref();
+            let list =
+                |store: Arc<Store>| async move { store.s3.list_with_delimiter(prefix).await.map_err(failed) };
+            let listed = self.bucket().await?.run(list).await?;
+            let files = listed.objects.iter().filter_map(|object| {
+                Some(StoredFile { name: object.location.filename()?.to_owned(), bytes: object.size })
+            });
+            let unverified = self.unverified();
+            Ok(files.filter(|file| !unverified.contains(&file.name)).collect())
+        })
     }
 
-    async fn put(&self, name: &str, file: SpooledBackup) -> Result<(), StoreError> {
-        // An earlier attempt may have stored this very file.
-        self.unverified().remove(name);
-        self.remove_unverified().await;
-        {
-            // The upload may succeed even if its response is lost.
-            let mut unverified = self.unverified();
-            unverified.insert(name.to_owned());
-            if unverified.len() > UNVERIFIED_MAX {
-                unverified.pop_first();
+    fn put<'a>(&'a self, name: &'a str, file: SpooledBackup) -> BoxFuture<'a, Result<(), StoreError>> {
+        Box::pin(async move {
+            // An earlier attempt may have stored this very file.
+            self.unverified().remove(name);
+            self.remove_unverified().await;
+            {
+                // The upload may succeed even if its response is lost.
+                let mut unverified = self.unverified();
+                unverified.insert(name.to_owned());
+                if unverified.len() > UNVERIFIED_MAX {
+                    unverified.pop_first();
+                }
             }
-        }
-        let path = &self.path(name);
-        let file = &file;
-        let bucket = self.bucket().await?;
-        let uploaded = bucket.run(|store: Arc<Store>| async move { store.upload(path, file).await }).await;
-        // Only the content tells. After a lost response, a write-once bucket refuses the retry of what it has stored.
-        let verified =
-            bucket.run(|store: Arc<Store>| async move { store.verify_upload(path, file).await }).await;
-        let kept = verified.map_err(|error| uploaded.err().unwrap_or(error));
-        match kept {
-            Ok(()) => drop(self.unverified().remove(name)),
-            Err(_) => self.remove_unverified().await,
-        }
-        kept
+            let path = &self.path(name);
+            let file = &file;
+            let bucket = self.bucket().await?;
+            let uploaded =
+                bucket.run(|store: Arc<Store>| async move { store.upload(path, file).await }).await;
+            // Only the content tells. After a lost response, a write-once bucket refuses the retry of what it
+            // has stored.
+            let verified =
+                bucket.run(|store: Arc<Store>| async move { store.verify_upload(path, file).await }).await;
+            let kept = verified.map_err(|error| uploaded.err().unwrap_or(error));
+            match kept {
+                Ok(()) => drop(self.unverified().remove(name)),
+                Err(_) => self.remove_unverified().await,
+            }
+            kept
+        })
     }
 
-    async fn get(&self, name: &str, spool_dir: &std::path::Path) -> Result<SpooledBackup, StoreError> {
-        let path = &self.path(name);
-        let get = |store: Arc<Store>| async move { store.s3.get(path).await.map_err(failed) };
-        let object = self.bucket().await?.run(get).await?;
-        progress::report(DOWNLOADING, 0, Some(object.meta.size));
-        let chunks = object.into_stream().inspect_ok(|chunk| progress::advance(DOWNLOADING, chunk.len()));
-        let received = SpooledBackup::receive(spool_dir, chunks).await;
-        received.map_err(|error| {
-            StoreError(format!("download failed: {}", error.detail().unwrap_or("it was interrupted")))
+    fn get<'a>(
+        &'a self,
+        name: &'a str,
+        spool_dir: &'a std::path::Path,
+    ) -> BoxFuture<'a, Result<SpooledBackup, StoreError>> {
+        Box::pin(async move {
+            let path = &self.path(name);
+            let get = |store: Arc<Store>| async move { store.s3.get(path).await.map_err(failed) };
+            let object = self.bucket().await?.run(get).await?;
+            progress::report(DOWNLOADING, 0, Some(object.meta.size));
+            let chunks = object.into_stream().inspect_ok(|chunk| progress::advance(DOWNLOADING, chunk.len()));
+            let received = SpooledBackup::receive(spool_dir, chunks).await;
+            received.map_err(|error| {
+                StoreError(format!("download failed: {}", error.detail().unwrap_or("it was interrupted")))
+            })
         })
     }
 
@@ -250,10 +262,12 @@ impl BackupStore for S3Backups {
         error.0.contains("<Code>InvalidObjectState</Code>")
     }
 
-    async fn remove(&self, name: &str) -> Result<(), StoreError> {
-        let path = &self.path(name);
-        let delete = |store: Arc<Store>| async move { store.s3.delete(path).await.map_err(failed) };
-        self.bucket().await?.run(delete).await
+    fn remove<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), StoreError>> {
+        Box::pin(async move {
+            let path = &self.path(name);
+            let delete = |store: Arc<Store>| async move { store.s3.delete(path).await.map_err(failed) };
+            self.bucket().await?.run(delete).await
+        })
     }
 }
 

@@ -8,7 +8,7 @@ mod transport;
 use std::time::Duration;
 
 pub use account::{AccountKey, AccountSettings, ExternalAccount};
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_api::time::parse_rfc3339;
 use hyperion_vault_backoff::Backoff;
 use hyperion_vault_core::time::Timestamp;
@@ -34,32 +34,40 @@ pub struct Acme {
     pub account: AccountSettings,
 }
 
-#[async_trait]
 impl Issuer for Acme {
     fn id(&self) -> String {
         self.service.url.clone()
     }
 
-    async fn issue(&self, request: &Request<'_>) -> Result<String, IssueError> {
-        let mut session = self.service.session(request.now);
-        let account = tokio::time::timeout(ORDER_TIMEOUT, self.account.open(&mut session)).await;
-        let account = account.unwrap_or(Err(Error::Timeout(None))).map_err(|error| session.explain(error))?;
-        let chain = tokio::time::timeout(ORDER_TIMEOUT, obtain(&session, &account, request)).await;
-        chain.unwrap_or(Err(Error::Timeout(None))).map_err(|error| session.explain(error).counted())
+    fn issue<'a>(&'a self, request: &'a Request<'_>) -> BoxFuture<'a, Result<String, IssueError>> {
+        Box::pin(async move {
+            let mut session = self.service.session(request.now);
+            let account = tokio::time::timeout(ORDER_TIMEOUT, self.account.open(&mut session)).await;
+            let account =
+                account.unwrap_or(Err(Error::Timeout(None))).map_err(|error| session.explain(error))?;
+            let chain = tokio::time::timeout(ORDER_TIMEOUT, obtain(&session, &account, request)).await;
+            chain.unwrap_or(Err(Error::Timeout(None))).map_err(|error| session.explain(error).counted())
+        })
     }
 
-    async fn window(&self, leaf: &CertificateDer<'_>, now: Timestamp) -> Result<Option<Window>, IssueError> {
-        let session = self.service.session(now);
-        let directory = session.directory().await.map_err(|error| session.explain(error))?;
-        let Some(url) = directory.renewal_info else { return Ok(None) };
-        let id = CertificateIdentifier::try_from(leaf).map_err(IssueError::new)?;
-        let url = format!("{}/{id}", url.trim_end_matches('/'));
-        let reply = session.get(&url).await.map_err(|error| session.explain(error))?;
-        let body: Value = serde_json::from_slice(&reply.body).map_err(IssueError::new)?;
-        let time = |name: &str| parse_rfc3339(body.get("suggestedWindow")?.get(name)?.as_str()?).ok();
-        let window = time("start").zip(time("end")).filter(|(start, end)| start < end);
-        let (start, end) = window.ok_or_else(|| IssueError::new("the CA suggested no valid period"))?;
-        Ok(Some(Window { start, end, ask_again_after: retry_after(&reply, now) }))
+    fn window<'a>(
+        &'a self,
+        leaf: &'a CertificateDer<'_>,
+        now: Timestamp,
+    ) -> BoxFuture<'a, Result<Option<Window>, IssueError>> {
+        Box::pin(async move {
+            let session = self.service.session(now);
+            let directory = session.directory().await.map_err(|error| session.explain(error))?;
+            let Some(url) = directory.renewal_info else { return Ok(None) };
+            let id = CertificateIdentifier::try_from(leaf).map_err(IssueError::new)?;
+            let url = format!("{}/{id}", url.trim_end_matches('/'));
+            let reply = session.get(&url).await.map_err(|error| session.explain(error))?;
+            let body: Value = serde_json::from_slice(&reply.body).map_err(IssueError::new)?;
+            let time = |name: &str| parse_rfc3339(body.get("suggestedWindow")?.get(name)?.as_str()?).ok();
+            let window = time("start").zip(time("end")).filter(|(start, end)| start < end);
+            let (start, end) = window.ok_or_else(|| IssueError::new("the CA suggested no valid period"))?;
+            Ok(Some(Window { start, end, ask_again_after: retry_after(&reply, now) }))
+        })
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject};
@@ -254,7 +254,6 @@ fn renewal_time(certificate: &Certificate, window: Option<Window>) -> Timestamp 
     suggested.max(start.plus(HOUR)).min(start.plus_ms(5 * sixth_ms))
 }
 
-#[async_trait]
 impl Source for Renewal {
     fn name(&self) -> &'static str {
         "certificate"
@@ -264,20 +263,28 @@ impl Source for Renewal {
         Scope::Node
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        findings.unchecked(|_| !self.has_succeeded.load(Ordering::Relaxed));
-        let Some(failure) = self.failure.borrow().clone() else { return Ok(()) };
-        let problem =
-            |code, since, cause: &str| Problem::new(code, Subject::Node(self.node), since, cause, FIX);
-        let since = Timestamp::from_unix_ms(failure.since_ms).min(now);
-        let end = self.tls.not_after();
-        let outage = match end {
-            None => Some(problem(Code::NodeImpaired, since, "it refuses clients until it has a certificate")),
-            Some(end) => (end <= self.clock.now())
-                .then(|| problem(Code::CertificateExpired, end, "the node could not renew it in time")),
-        };
-        let failing = problem(Code::CertificateRenewalFailing, since, &failure.cause).with_deadline(end);
-        findings.extend([failing].into_iter().chain(outage));
-        Ok(())
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            findings.unchecked(|_| !self.has_succeeded.load(Ordering::Relaxed));
+            let Some(failure) = self.failure.borrow().clone() else { return Ok(()) };
+            let problem =
+                |code, since, cause: &str| Problem::new(code, Subject::Node(self.node), since, cause, FIX);
+            let since = Timestamp::from_unix_ms(failure.since_ms).min(now);
+            let end = self.tls.not_after();
+            let outage = match end {
+                None => {
+                    Some(problem(Code::NodeImpaired, since, "it refuses clients until it has a certificate"))
+                }
+                Some(end) => (end <= self.clock.now())
+                    .then(|| problem(Code::CertificateExpired, end, "the node could not renew it in time")),
+            };
+            let failing = problem(Code::CertificateRenewalFailing, since, &failure.cause).with_deadline(end);
+            findings.extend([failing].into_iter().chain(outage));
+            Ok(())
+        })
     }
 }

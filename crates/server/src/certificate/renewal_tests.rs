@@ -30,27 +30,34 @@ struct Site {
     dir: TempDir,
 }
 
-#[async_trait]
 impl Issuer for Site {
     fn id(&self) -> String {
         "issuer".to_owned()
     }
 
-    async fn issue(&self, request: &Request<'_>) -> Result<String, IssueError> {
-        self.script().orders.push(request.now.ms_since(at(0)) / 60_000);
-        let mut params = CertificateParams::new(request.names).unwrap();
-        let end_ms = request.now.as_unix_ms() + 90 * DAY * 60_000;
-        params.not_after = date_time_ymd(1970, 1, 1) + Duration::from_millis(end_ms);
-        let chain = params.self_signed(request.key).unwrap().pem();
-        self.script().error.clone().map_or(Ok(chain), Err)
+    fn issue<'a>(&'a self, request: &'a Request<'_>) -> BoxFuture<'a, Result<String, IssueError>> {
+        Box::pin(async move {
+            self.script().orders.push(request.now.ms_since(at(0)) / 60_000);
+            let mut params = CertificateParams::new(request.names).unwrap();
+            let end_ms = request.now.as_unix_ms() + 90 * DAY * 60_000;
+            params.not_after = date_time_ymd(1970, 1, 1) + Duration::from_millis(end_ms);
+            let chain = params.self_signed(request.key).unwrap().pem();
+            self.script().error.clone().map_or(Ok(chain), Err)
+        })
     }
 
-    async fn window(&self, _: &CertificateDer<'_>, _: Timestamp) -> Result<Option<Window>, IssueError> {
-        Ok(self.script().window.map(|(start, end)| Window {
-            start: at(start),
-            end: at(end),
-            ask_again_after: None,
-        }))
+    fn window<'a>(
+        &'a self,
+        _: &'a CertificateDer<'_>,
+        _: Timestamp,
+    ) -> BoxFuture<'a, Result<Option<Window>, IssueError>> {
+        Box::pin(async move {
+            Ok(self.script().window.map(|(start, end)| Window {
+                start: at(start),
+                end: at(end),
+                ask_again_after: None,
+            }))
+        })
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::{Code, Facts, Findings, Problem, Scope, Source, Subject};
 use hyperion_vault_core::time::Timestamp;
@@ -152,7 +152,6 @@ impl KitProblems {
     }
 }
 
-#[async_trait]
 impl Source for KitProblems {
     fn name(&self) -> &'static str {
         "recovery kit"
@@ -170,24 +169,30 @@ impl Source for KitProblems {
         self.facts.lock().clone()
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        let heard = newest(&self.peers.lock());
-        let files = Arc::clone(&self.files).lock_owned().await;
-        let found =
-            tokio::task::spawn_blocking(move || files.read(heard)).await.map_err(AppError::internal)?;
-        if let Found::Kit(kit, own) = found {
-            self.publish(Some(&kit), Some(&own)).map_err(AppError::internal)?;
-            self.compare(&kit, own, now, findings);
-            return Ok(());
-        }
-        self.publish(None, None).map_err(AppError::internal)?;
-        // A silent node may have the record.
-        if self.peers.lock().values().any(Option::is_none) {
-            findings.unchecked(|_| true);
-        } else if let Found::Unknown(cause) = found {
-            findings.add(self.problem(Code::KitUnknown, Subject::Cluster, now, cause));
-        }
-        Ok(())
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            let heard = newest(&self.peers.lock());
+            let files = Arc::clone(&self.files).lock_owned().await;
+            let found =
+                tokio::task::spawn_blocking(move || files.read(heard)).await.map_err(AppError::internal)?;
+            if let Found::Kit(kit, own) = found {
+                self.publish(Some(&kit), Some(&own)).map_err(AppError::internal)?;
+                self.compare(&kit, own, now, findings);
+                return Ok(());
+            }
+            self.publish(None, None).map_err(AppError::internal)?;
+            // A silent node may have the record.
+            if self.peers.lock().values().any(Option::is_none) {
+                findings.unchecked(|_| true);
+            } else if let Found::Unknown(cause) = found {
+                findings.add(self.problem(Code::KitUnknown, Subject::Cluster, now, cause));
+            }
+            Ok(())
+        })
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use hyperion_vault_app::secrets::watch::Watches;
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_app_governance::record::AccessRecord;
@@ -76,12 +77,13 @@ impl Components {
     }
 }
 
-#[async_trait::async_trait]
 impl Host for Drain {
-    async fn before_removal(&self, node_id: u64) {
-        if let Some(record) = &self.access_record {
-            record.before_removal(node_id).await;
-        }
+    fn before_removal(&self, node_id: u64) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Some(record) = &self.access_record {
+                record.before_removal(node_id).await;
+            }
+        })
     }
 
     fn pending_audit_write(&self) -> Option<u64> {

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject, date};
 use hyperion_vault_core::ports::Clock;
@@ -126,7 +126,6 @@ impl ReloadedFiles {
     }
 }
 
-#[async_trait]
 impl Source for ReloadedFiles {
     fn name(&self) -> &'static str {
         "certificate and credential files"
@@ -136,30 +135,42 @@ impl Source for ReloadedFiles {
         Scope::Node
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        let mut watched = Arc::clone(&self.watched).lock_owned().await;
-        if watched.iter().any(|watched| watched.read_at.is_none_or(|at| at.elapsed() >= READ_PAUSE)) {
-            let node = self.node;
-            let clock = Arc::clone(&self.clock);
-            let reading = tokio::task::spawn_blocking(move || {
-                watched.iter_mut().for_each(|watched| watched.read(node, &clock));
-                watched
-            });
-            watched = reading.await.map_err(AppError::internal)?;
-        }
-        findings.extend(self.expiry(&watched, now));
-        let errors = Vec::from_iter(watched.iter().filter_map(|watched| watched.error.as_deref()));
-        if !errors.is_empty() {
-            let cause = format!(
-                "the node still uses the previous files, but its next start will fail: {}",
-                errors.join("; ")
-            );
-            findings.add(Problem::new(Code::ReloadFailing, Subject::Node(self.node), now, cause, RELOAD_FIX));
-        }
-        if watched.iter().any(|watched| watched.error.is_some() && watched.ends.is_empty()) {
-            findings.unchecked(|_| true);
-        }
-        Ok(())
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            let mut watched = Arc::clone(&self.watched).lock_owned().await;
+            if watched.iter().any(|watched| watched.read_at.is_none_or(|at| at.elapsed() >= READ_PAUSE)) {
+                let node = self.node;
+                let clock = Arc::clone(&self.clock);
+                let reading = tokio::task::spawn_blocking(move || {
+                    watched.iter_mut().for_each(|watched| watched.read(node, &clock));
+                    watched
+                });
+                watched = reading.await.map_err(AppError::internal)?;
+            }
+            findings.extend(self.expiry(&watched, now));
+            let errors = Vec::from_iter(watched.iter().filter_map(|watched| watched.error.as_deref()));
+            if !errors.is_empty() {
+                let cause = format!(
+                    "the node still uses the previous files, but its next start will fail: {}",
+                    errors.join("; ")
+                );
+                findings.add(Problem::new(
+                    Code::ReloadFailing,
+                    Subject::Node(self.node),
+                    now,
+                    cause,
+                    RELOAD_FIX,
+                ));
+            }
+            if watched.iter().any(|watched| watched.error.is_some() && watched.ends.is_empty()) {
+                findings.unchecked(|_| true);
+            }
+            Ok(())
+        })
     }
 }
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::{
     Access, Effect, Engine, EngineError, Header, Host, MediaType, NewLease, OnRestore, Request, Response,
@@ -45,7 +45,6 @@ struct Toy {
     waits: AtomicU32,
 }
 
-#[async_trait]
 impl Engine for Toy {
     fn kind(&self) -> &'static str {
         "toy"
@@ -63,7 +62,17 @@ impl Engine for Toy {
         self.evictions.fetch_add(1, Ordering::Relaxed);
     }
 
-    async fn handle(&self, host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
+    fn handle<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        request: &'a Request<'_>,
+    ) -> BoxFuture<'a, Result<Response, EngineError>> {
+        Box::pin(self.respond(host, request))
+    }
+}
+
+impl Toy {
+    async fn respond(&self, host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
         let (name, empty) = (request.name(), Transaction::default());
         let transaction = match request.route.pattern {
             "ca" | "key" => return Ok(Response::raw(MediaType::Certificate, NOT_UTF_8.to_vec())),

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::state::{ENGINES_SINCE, FEATURE_LEVEL};
 use hyperion_vault_engine::{
     Effect, Engine, EngineError, Host, Inputs, OnRestore, Request, Response, Route, Table, Transaction, Verb,
@@ -35,7 +35,6 @@ inputs! {
 
 struct Toy;
 
-#[async_trait]
 impl Engine for Toy {
     fn kind(&self) -> &'static str {
         "toy"
@@ -49,15 +48,21 @@ impl Engine for Toy {
         &[ROLES]
     }
 
-    async fn handle(&self, host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
-        let stored = host.get(&ROLES, request.name())?;
-        if request.route.verb == Verb::Read {
-            return Response::json(&stored.ok_or(EngineError::NotFound)?.decode::<Value>()?);
-        }
-        let role = json!({"is_restricted": Role::read(request.fields)?.is_restricted});
-        let revision = stored.map(|row| row.revision);
-        host.commit(Transaction::default().put(&ROLES, request.name(), revision, &role, None)?).await?;
-        Ok(Response::empty())
+    fn handle<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        request: &'a Request<'_>,
+    ) -> BoxFuture<'a, Result<Response, EngineError>> {
+        Box::pin(async move {
+            let stored = host.get(&ROLES, request.name())?;
+            if request.route.verb == Verb::Read {
+                return Response::json(&stored.ok_or(EngineError::NotFound)?.decode::<Value>()?);
+            }
+            let role = json!({"is_restricted": Role::read(request.fields)?.is_restricted});
+            let revision = stored.map(|row| row.revision);
+            host.commit(Transaction::default().put(&ROLES, request.name(), revision, &role, None)?).await?;
+            Ok(Response::empty())
+        })
     }
 }
 

@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::{
     Effect, Engine, EngineError, Host, Lease, NewLease, Request, Response, Route, Table, Transaction, Verb,
@@ -27,7 +26,6 @@ struct Slow {
     failures: AtomicUsize,
 }
 
-#[async_trait]
 impl Engine for Slow {
     fn kind(&self) -> &'static str {
         "slow"
@@ -45,19 +43,27 @@ impl Engine for Slow {
         true
     }
 
-    async fn handle(&self, host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
-        let ttl = Seconds::new(if request.name() == "expiring" { 1 } else { 3_600 });
-        host.begin_lease(NewLease::new(request.name(), ttl, ttl, &())?, Transaction::default()).await?;
-        Response::json(&serde_json::json!({}))
+    fn handle<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        request: &'a Request<'_>,
+    ) -> BoxFuture<'a, Result<Response, EngineError>> {
+        Box::pin(async move {
+            let ttl = Seconds::new(if request.name() == "expiring" { 1 } else { 3_600 });
+            host.begin_lease(NewLease::new(request.name(), ttl, ttl, &())?, Transaction::default()).await?;
+            Response::json(&serde_json::json!({}))
+        })
     }
 
-    async fn revoke(&self, _: &dyn Host, lease: &Lease) -> Result<(), EngineError> {
-        if lease.resource == "stuck" {
-            self.failures.fetch_add(1, Ordering::Relaxed);
-            return Err(EngineError::Unfinished("it defines a trigger".to_owned()));
-        }
-        self.revocations.acquire().await.unwrap().forget();
-        Ok(())
+    fn revoke<'a>(&'a self, _: &'a dyn Host, lease: &'a Lease) -> BoxFuture<'a, Result<(), EngineError>> {
+        Box::pin(async move {
+            if lease.resource == "stuck" {
+                self.failures.fetch_add(1, Ordering::Relaxed);
+                return Err(EngineError::Unfinished("it defines a trigger".to_owned()));
+            }
+            self.revocations.acquire().await.unwrap().forget();
+            Ok(())
+        })
     }
 }
 

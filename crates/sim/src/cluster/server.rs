@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use axum::extract::Request;
 use axum::response::Response;
 use futures::future::BoxFuture;
@@ -489,9 +488,10 @@ impl Parts {
 /// Another thread would make the run depend on real time.
 struct InlineExecutor;
 
-#[async_trait]
 impl BlockingExecutor for InlineExecutor {
-    async fn run(&self, job: Box<dyn FnOnce() + Send>) {
-        job();
+    fn run(&self, job: Box<dyn FnOnce() + Send>) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            job();
+        })
     }
 }

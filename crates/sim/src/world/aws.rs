@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_aws::{AwsApi, CallError, CredentialError, Credentials, Reply, Request};
 use hyperion_vault_fixtures::iam::{self, Call, Iam};
 use parking_lot::Mutex;
@@ -16,19 +16,22 @@ pub(crate) const CALLER: &str = "arn:aws:iam::123456789012:user/shop";
 /// Attributes every request to one user, after a delay.
 pub(crate) struct Sts;
 
-#[async_trait]
 impl AwsApi for Sts {
-    async fn send(&self, _: &Request) -> Result<Reply, CallError> {
-        sleep(Duration::from_millis(80)).await;
-        let body = format!(
-            "<GetCallerIdentityResponse><GetCallerIdentityResult><Arn>{CALLER}</Arn><UserId>AIDA1</UserId>\
-             <Account>123456789012</Account></GetCallerIdentityResult></GetCallerIdentityResponse>"
-        );
-        Ok(Reply { status: 200, body: body.into_bytes().into() })
+    fn send<'a>(&'a self, _: &'a Request) -> BoxFuture<'a, Result<Reply, CallError>> {
+        Box::pin(async {
+            sleep(Duration::from_millis(80)).await;
+            let body = format!(
+                "<GetCallerIdentityResponse><GetCallerIdentityResult><Arn>{CALLER}</Arn><UserId>AIDA1</UserId>\
+                 <Account>123456789012</Account></GetCallerIdentityResult></GetCallerIdentityResponse>"
+            );
+            Ok(Reply { status: 200, body: body.into_bytes().into() })
+        })
     }
 
-    async fn own_credentials(&self) -> Result<Credentials, CredentialError> {
-        Err(CredentialError::NotFound("the simulation gives nodes no identity".to_owned()))
+    fn own_credentials(&self) -> BoxFuture<'_, Result<Credentials, CredentialError>> {
+        Box::pin(async {
+            Err(CredentialError::NotFound("the simulation gives nodes no identity".to_owned()))
+        })
     }
 }
 
@@ -46,30 +49,33 @@ impl AwsAccount {
     }
 }
 
-#[async_trait]
 impl AwsApi for AwsAccount {
-    async fn send(&self, request: &Request) -> Result<Reply, CallError> {
-        let call =
-            Call::parse(&request.headers["authorization"], &request.headers["x-amz-date"], &request.body);
-        let world = Arc::clone(&self.process.world);
-        let iam = Arc::clone(&self.iam);
-        let answer = self.process.run(async move {
-            sleep(world.random.millis(1..40)).await;
-            world.trace.event(&format!("aws: {}", call.action()), format_args!("{}", call.get("UserName")));
-            let answer = if world.random.percent(5) {
-                iam::error(400, "Throttling")
-            } else {
-                iam.lock().handle(&call)
-            };
-            sleep(world.random.millis(1..40)).await;
-            Some(answer).filter(|_| !world.random.percent(5))
-        });
-        let (status, body) =
-            answer.await.flatten().ok_or_else(|| CallError::Unavailable("simulated".to_owned()))?;
-        Ok(Reply { status, body: body.into_bytes().into() })
+    fn send<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, Result<Reply, CallError>> {
+        Box::pin(async move {
+            let call =
+                Call::parse(&request.headers["authorization"], &request.headers["x-amz-date"], &request.body);
+            let world = Arc::clone(&self.process.world);
+            let iam = Arc::clone(&self.iam);
+            let answer = self.process.run(async move {
+                sleep(world.random.millis(1..40)).await;
+                world
+                    .trace
+                    .event(&format!("aws: {}", call.action()), format_args!("{}", call.get("UserName")));
+                let answer = if world.random.percent(5) {
+                    iam::error(400, "Throttling")
+                } else {
+                    iam.lock().handle(&call)
+                };
+                sleep(world.random.millis(1..40)).await;
+                Some(answer).filter(|_| !world.random.percent(5))
+            });
+            let (status, body) =
+                answer.await.flatten().ok_or_else(|| CallError::Unavailable("simulated".to_owned()))?;
+            Ok(Reply { status, body: body.into_bytes().into() })
+        })
     }
 
-    async fn own_credentials(&self) -> Result<Credentials, CredentialError> {
-        Sts.own_credentials().await
+    fn own_credentials(&self) -> BoxFuture<'_, Result<Credentials, CredentialError>> {
+        Box::pin(async { Sts.own_credentials().await })
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::target::DatabaseIdentifier;
 use hyperion_vault_core::time::Timestamp;
@@ -126,101 +126,129 @@ impl DatabaseServer {
     }
 }
 
-#[async_trait]
 impl Passwords for DatabaseServer {
-    async fn set_password(
-        &self,
-        connection: &Connection,
-        _: &Statements,
-        username: &DatabaseIdentifier,
-        password: &Plaintext,
-    ) -> Result<(), DatabaseError> {
-        let name = username.as_str().to_owned();
-        let password = password.expose().to_vec();
-        let change =
-            move |accounts: &mut Catalog| accounts.get_mut(&name).map(|old| *old = password).is_some();
-        self.execute("password set", connection, change).await
+    fn set_password<'a>(
+        &'a self,
+        connection: &'a Connection,
+        _: &'a Statements,
+        username: &'a DatabaseIdentifier,
+        password: &'a Plaintext,
+    ) -> BoxFuture<'a, Result<(), DatabaseError>> {
+        Box::pin(async move {
+            let name = username.as_str().to_owned();
+            let password = password.expose().to_vec();
+            let change =
+                move |accounts: &mut Catalog| accounts.get_mut(&name).map(|old| *old = password).is_some();
+            self.execute("password set", connection, change).await
+        })
     }
 
-    async fn verify_password(
-        &self,
-        _: &Connection,
-        username: &DatabaseIdentifier,
-        password: &Plaintext,
-    ) -> Result<Verification, DatabaseError> {
-        self.connect().await?;
-        Ok(if self.has_password(username, password) { Verification::Accepted } else { Verification::Refused })
+    fn verify_password<'a>(
+        &'a self,
+        _: &'a Connection,
+        username: &'a DatabaseIdentifier,
+        password: &'a Plaintext,
+    ) -> BoxFuture<'a, Result<Verification, DatabaseError>> {
+        Box::pin(async move {
+            self.connect().await?;
+            Ok(if self.has_password(username, password) {
+                Verification::Accepted
+            } else {
+                Verification::Refused
+            })
+        })
     }
 
-    async fn inspect(
-        &self,
-        connection: &Connection,
-        username: &DatabaseIdentifier,
-    ) -> Result<Inspection, DatabaseError> {
-        self.verify_connection(connection).await?;
-        Ok(Inspection {
-            exists: Some(self.accounts.lock().contains_key(username.as_str())),
-            ..Inspection::default()
+    fn inspect<'a>(
+        &'a self,
+        connection: &'a Connection,
+        username: &'a DatabaseIdentifier,
+    ) -> BoxFuture<'a, Result<Inspection, DatabaseError>> {
+        Box::pin(async move {
+            self.verify_connection(connection).await?;
+            Ok(Inspection {
+                exists: Some(self.accounts.lock().contains_key(username.as_str())),
+                ..Inspection::default()
+            })
         })
     }
 }
 
-#[async_trait]
 impl Accounts for DatabaseServer {
-    async fn verify_connection(&self, connection: &Connection) -> Result<(), DatabaseError> {
-        self.execute("connection verified", connection, |_| true).await
+    fn verify_connection<'a>(
+        &'a self,
+        connection: &'a Connection,
+    ) -> BoxFuture<'a, Result<(), DatabaseError>> {
+        Box::pin(async move { self.execute("connection verified", connection, |_| true).await })
     }
 
-    async fn log_settings(&self, connection: &Connection) -> Result<Vec<LogSetting>, DatabaseError> {
-        self.execute("log settings read", connection, |_| true).await.map(|()| Vec::new())
+    fn log_settings<'a>(
+        &'a self,
+        connection: &'a Connection,
+    ) -> BoxFuture<'a, Result<Vec<LogSetting>, DatabaseError>> {
+        Box::pin(
+            async move { self.execute("log settings read", connection, |_| true).await.map(|()| Vec::new()) },
+        )
     }
 
-    async fn create(
-        &self,
-        connection: &Connection,
-        _: &Statements,
-        username: &DatabaseIdentifier,
-        password: &Plaintext,
+    fn create<'a>(
+        &'a self,
+        connection: &'a Connection,
+        _: &'a Statements,
+        username: &'a DatabaseIdentifier,
+        password: &'a Plaintext,
         _: Timestamp,
-    ) -> Result<Vec<String>, DatabaseError> {
-        let name = username.as_str().to_owned();
-        let password = password.expose().to_vec();
-        self.execute("account created", connection, |accounts| accounts.insert(name, password).is_none())
-            .await
-            .map(|()| Vec::new())
+    ) -> BoxFuture<'a, Result<Vec<String>, DatabaseError>> {
+        Box::pin(async move {
+            let name = username.as_str().to_owned();
+            let password = password.expose().to_vec();
+            self.execute("account created", connection, |accounts| accounts.insert(name, password).is_none())
+                .await
+                .map(|()| Vec::new())
+        })
     }
 
-    async fn extend(
-        &self,
-        connection: &Connection,
-        _: &Statements,
-        username: &DatabaseIdentifier,
+    fn extend<'a>(
+        &'a self,
+        connection: &'a Connection,
+        _: &'a Statements,
+        username: &'a DatabaseIdentifier,
         _: Timestamp,
-    ) -> Result<(), DatabaseError> {
-        let name = username.as_str().to_owned();
-        self.execute("account extended", connection, move |accounts| accounts.contains_key(&name)).await
+    ) -> BoxFuture<'a, Result<(), DatabaseError>> {
+        Box::pin(async move {
+            let name = username.as_str().to_owned();
+            self.execute("account extended", connection, move |accounts| accounts.contains_key(&name)).await
+        })
     }
 
-    async fn open_session(&self, connection: &Connection) -> Result<Box<dyn OpenSession>, DatabaseError> {
-        self.verify_connection(connection).await?;
-        Ok(Box::new(Session {
-            accounts: Arc::clone(&self.accounts),
-            username: connection.login().username.clone(),
-        }))
+    fn open_session<'a>(
+        &'a self,
+        connection: &'a Connection,
+    ) -> BoxFuture<'a, Result<Box<dyn OpenSession>, DatabaseError>> {
+        Box::pin(async move {
+            self.verify_connection(connection).await?;
+            let session = Session {
+                accounts: Arc::clone(&self.accounts),
+                username: connection.login().username.clone(),
+            };
+            Ok(Box::new(session) as Box<dyn OpenSession>)
+        })
     }
 
-    async fn revoke(
-        &self,
-        connection: &Connection,
-        _: &Statements,
-        username: &DatabaseIdentifier,
-    ) -> Result<Vec<String>, DatabaseError> {
-        let name = username.as_str().to_owned();
-        let drop_if_exists = move |accounts: &mut Catalog| {
-            accounts.remove(&name);
-            true
-        };
-        self.execute("account revoked", connection, drop_if_exists).await.map(|()| Vec::new())
+    fn revoke<'a>(
+        &'a self,
+        connection: &'a Connection,
+        _: &'a Statements,
+        username: &'a DatabaseIdentifier,
+    ) -> BoxFuture<'a, Result<Vec<String>, DatabaseError>> {
+        Box::pin(async move {
+            let name = username.as_str().to_owned();
+            let drop_if_exists = move |accounts: &mut Catalog| {
+                accounts.remove(&name);
+                true
+            };
+            self.execute("account revoked", connection, drop_if_exists).await.map(|()| Vec::new())
+        })
     }
 }
 
@@ -234,9 +262,8 @@ struct Session {
     username: DatabaseIdentifier,
 }
 
-#[async_trait]
 impl OpenSession for Session {
-    async fn is_open(&mut self) -> bool {
-        self.accounts.lock().contains_key(self.username.as_str())
+    fn is_open(&mut self) -> BoxFuture<'_, bool> {
+        Box::pin(async move { self.accounts.lock().contains_key(self.username.as_str()) })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_auth_methods::ldap::{Connection, Directory, DirectoryError, Entry, Search, Tls};
 
 pub(crate) const URLS: &str = "ldap://down,ldap://silent,ldap://slow";
@@ -11,7 +11,6 @@ const LATENCY: Duration = Duration::from_millis(20);
 
 pub(crate) struct DirectoryServers;
 
-#[async_trait]
 impl Directory for DirectoryServers {
     fn check_tls(&self, _: Tls<'_>) -> Result<(), String> {
         Ok(())
@@ -21,27 +20,36 @@ impl Directory for DirectoryServers {
         true
     }
 
-    async fn connect(&self, url: &str, _: Tls<'_>) -> Result<Box<dyn Connection>, DirectoryError> {
-        match url {
-            "ldap://down" => Err(DirectoryError::Connection("connection refused".to_owned())),
-            "ldap://silent" => std::future::pending().await,
-            _ => Ok(Box::new(SlowConnection)),
-        }
+    fn connect<'a>(
+        &'a self,
+        url: &'a str,
+        _: Tls<'a>,
+    ) -> BoxFuture<'a, Result<Box<dyn Connection>, DirectoryError>> {
+        Box::pin(async move {
+            match url {
+                "ldap://down" => Err(DirectoryError::Connection("connection refused".to_owned())),
+                "ldap://silent" => std::future::pending().await,
+                _ => Ok(Box::new(SlowConnection) as Box<dyn Connection>),
+            }
+        })
     }
 }
 
 struct SlowConnection;
 
-#[async_trait]
 impl Connection for SlowConnection {
-    async fn bind(&mut self, _: &str, password: &str) -> Result<(), DirectoryError> {
-        tokio::time::sleep(LATENCY).await;
-        if password == PASSWORD { Ok(()) } else { Err(DirectoryError::Refused(49)) }
+    fn bind<'a>(&'a mut self, _: &'a str, password: &'a str) -> BoxFuture<'a, Result<(), DirectoryError>> {
+        Box::pin(async move {
+            tokio::time::sleep(LATENCY).await;
+            if password == PASSWORD { Ok(()) } else { Err(DirectoryError::Refused(49)) }
+        })
     }
 
-    async fn search(&mut self, search: Search<'_>) -> Result<Vec<Entry>, DirectoryError> {
-        let dn = search.filter.trim_matches(['(', ')']);
-        let attributes = dn.split_once('=').map(|(name, value)| (name.to_owned(), vec![value.into()]));
-        Ok(vec![Entry { dn: dn.to_owned(), attributes: attributes.into_iter().collect() }])
+    fn search<'a>(&'a mut self, search: Search<'a>) -> BoxFuture<'a, Result<Vec<Entry>, DirectoryError>> {
+        Box::pin(async move {
+            let dn = search.filter.trim_matches(['(', ')']);
+            let attributes = dn.split_once('=').map(|(name, value)| (name.to_owned(), vec![value.into()]));
+            Ok(vec![Entry { dn: dn.to_owned(), attributes: attributes.into_iter().collect() }])
+        })
     }
 }

@@ -1,31 +1,44 @@
 //! The network of the JWT method. Simulated issuers are configured with their public keys, so nothing answers.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_auth_methods::{IdentityProvider, KubernetesApi, ProviderError, ProviderRequest};
 use zeroize::Zeroizing;
 
 pub(crate) struct UnreachableIssuer;
 
-#[async_trait]
 impl IdentityProvider for UnreachableIssuer {
-    async fn document(&self, _: &str, _: Option<&str>) -> Result<Vec<u8>, ProviderError> {
-        Err(no_answer())
+    fn document<'a>(
+        &'a self,
+        _: &'a str,
+        _: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<Vec<u8>, ProviderError>> {
+        Box::pin(async { Err(no_answer()) })
     }
 
-    async fn request(&self, _: ProviderRequest<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
-        Err(no_answer())
+    fn request<'a>(
+        &'a self,
+        _: ProviderRequest<'a>,
+    ) -> BoxFuture<'a, Result<Zeroizing<Vec<u8>>, ProviderError>> {
+        Box::pin(async { Err(no_answer()) })
     }
 
-    async fn namespace(&self, _: KubernetesApi<'_>, _: &str) -> Result<Vec<u8>, ProviderError> {
-        Err(no_answer())
+    fn namespace<'a>(
+        &'a self,
+        _: KubernetesApi<'a>,
+        _: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<u8>, ProviderError>> {
+        Box::pin(async { Err(no_answer()) })
     }
 
-    async fn review_token(
-        &self,
-        _: KubernetesApi<'_>,
-        _: Zeroizing<Vec<u8>>,
-    ) -> Result<Vec<u8>, ProviderError> {
-        Err(no_answer())
+    fn review_token<'a>(
+        &'a self,
+        _: KubernetesApi<'a>,
+        review: Zeroizing<Vec<u8>>,
+    ) -> BoxFuture<'a, Result<Vec<u8>, ProviderError>> {
+        Box::pin(async move {
+            drop(review);
+            Err(no_answer())
+        })
     }
 }
 

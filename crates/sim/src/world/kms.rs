@@ -6,7 +6,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::ports::{Clock, Entropy};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::{DataKey, EncryptionContext, KEY_BYTES, MasterKey, NONCE_BYTES, unwrap, wrap};
@@ -168,50 +168,57 @@ impl Endpoint {
     }
 }
 
-#[async_trait]
 impl KeyProvider for Endpoint {
-    async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        self.call(|kms| {
-            let plaintext = DataKey::init_with(|key| kms.world.random.fill(key));
-            Ok(GeneratedDataKey { wrapped: kms.wrap(&plaintext, context), plaintext })
+    fn generate_data_key<'a>(
+        &'a self,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        Box::pin(async move {
+            self.call(|kms| {
+                let plaintext = DataKey::init_with(|key| kms.world.random.fill(key));
+                Ok(GeneratedDataKey { wrapped: kms.wrap(&plaintext, context), plaintext })
+            })
+            .await
         })
-        .await
     }
 
-    async fn unwrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<DataKey, KmsError> {
-        self.call(|kms| kms.unwrap(wrapped, context)).await
+    fn unwrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
+        Box::pin(async move { self.call(|kms| kms.unwrap(wrapped, context)).await })
     }
 
-    async fn rewrap_data_key(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        self.call(|kms| Ok(kms.wrap(&kms.unwrap(wrapped, context)?, context))).await
+    fn rewrap_data_key<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        Box::pin(async move { self.call(|kms| Ok(kms.wrap(&kms.unwrap(wrapped, context)?, context))).await })
     }
 
-    async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        self.call(|kms| Ok(CurrentKey { key_id: KEY_ID.to_owned(), rotated_at: Ok(kms.rotated_at()) })).await
+    fn current_key(&self) -> BoxFuture<'_, Result<CurrentKey, KmsError>> {
+        Box::pin(async move {
+            self.call(|kms| Ok(CurrentKey { key_id: KEY_ID.to_owned(), rotated_at: Ok(kms.rotated_at()) }))
+                .await
+        })
     }
 
-    async fn health(&self) -> Result<(), KmsError> {
-        self.call(|_| Ok(())).await
+    fn health(&self) -> BoxFuture<'_, Result<(), KmsError>> {
+        Box::pin(async move { self.call(|_| Ok(())).await })
     }
 
-    async fn key_material(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<Option<String>, KmsError> {
-        self.unwrap_data_key(wrapped, context).await.map(|_| None)
+    fn key_material<'a>(
+        &'a self,
+        wrapped: &'a WrappedDataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<Option<String>, KmsError>> {
+        Box::pin(async move { self.unwrap_data_key(wrapped, context).await.map(|_| None) })
     }
 
-    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
-        Ok(Some(false))
+    fn is_rotating(&self) -> BoxFuture<'_, Result<Option<bool>, KmsError>> {
+        Box::pin(async { Ok(Some(false)) })
     }
 
     fn is_reachable(&self) -> bool {
@@ -223,18 +230,17 @@ impl KeyProvider for Endpoint {
     }
 }
 
-#[async_trait]
 impl Backend for Endpoint {
     fn kind(&self) -> ProviderKind {
         ProviderKind::Aws
     }
 
-    async fn wrap_data_key(
-        &self,
-        key: &DataKey,
-        context: &EncryptionContext,
-    ) -> Result<WrappedDataKey, KmsError> {
-        self.call(|kms| Ok(kms.wrap(key, context))).await
+    fn wrap_data_key<'a>(
+        &'a self,
+        key: &'a DataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        Box::pin(async move { self.call(|kms| Ok(kms.wrap(key, context))).await })
     }
 
     fn permission(&self, _: Operation) -> &'static str {
@@ -245,20 +251,24 @@ impl Backend for Endpoint {
         ProviderKind::of(key_id) == self.kind()
     }
 
-    async fn generate_data_key_under(
-        &self,
-        key_id: &str,
-        context: &EncryptionContext,
-    ) -> Result<GeneratedDataKey, KmsError> {
-        if key_id != KEY_ID {
-            return Err(KmsError::Misconfigured { detail: format!("{key_id} does not exist") });
-        }
-        self.generate_data_key(context).await
+    fn generate_data_key_under<'a>(
+        &'a self,
+        key_id: &'a str,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        Box::pin(async move {
+            if key_id != KEY_ID {
+                return Err(KmsError::Misconfigured { detail: format!("{key_id} does not exist") });
+            }
+            self.generate_data_key(context).await
+        })
     }
 
-    async fn renew_credentials(&self) {}
+    fn renew_credentials(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
 
-    async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
-        Ok(None)
+    fn cluster_id(&self) -> BoxFuture<'_, Result<Option<String>, KmsError>> {
+        Box::pin(async { Ok(None) })
     }
 }

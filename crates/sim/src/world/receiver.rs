@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app_operations::notifications::{Failure, Outgoing, Transport, Undelivered};
 use parking_lot::Mutex;
 use tokio::time::sleep;
@@ -32,17 +32,18 @@ impl Receiver {
     }
 }
 
-#[async_trait]
 impl Transport for Receiver {
     fn check_url(&self, _: &str) -> Result<(), String> {
         Ok(())
     }
 
-    async fn send(&self, request: Outgoing<'_>) -> Result<(), Undelivered> {
-        let failure = if self.random.percent(50) { Failure::Denied } else { Failure::Faulty };
-        self.travel().await.map_err(|lost| Undelivered { failure, ..lost })?;
-        let (_, id) = request.headers.iter().find(|(name, _)| *name == "webhook-id").unwrap();
-        self.accepted.lock().push((id.clone(), request.json.unwrap().to_owned()));
-        self.travel().await
+    fn send<'a>(&'a self, request: Outgoing<'a>) -> BoxFuture<'a, Result<(), Undelivered>> {
+        Box::pin(async move {
+            let failure = if self.random.percent(50) { Failure::Denied } else { Failure::Faulty };
+            self.travel().await.map_err(|lost| Undelivered { failure, ..lost })?;
+            let (_, id) = request.headers.iter().find(|(name, _)| *name == "webhook-id").unwrap();
+            self.accepted.lock().push((id.clone(), request.json.unwrap().to_owned()));
+            self.travel().await
+        })
     }
 }

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::target::{DatabaseHost, DatabaseIdentifier};
@@ -88,7 +88,7 @@ impl Turn<'_> {
     }
 }
 
-type Work<'a, T> = futures::future::BoxFuture<'a, Result<T, DatabaseError>>;
+type Work<'a, T> = BoxFuture<'a, Result<T, DatabaseError>>;
 
 /// Manages accounts in PostgreSQL, MySQL and MariaDB. Each instance has its own connection limits.
 pub struct DatabaseServers {
@@ -168,132 +168,162 @@ fn refuse_own_account(connection: &Connection, username: &DatabaseIdentifier) ->
     }
 }
 
-#[async_trait]
 impl Passwords for DatabaseServers {
-    async fn set_password(
-        &self,
-        connection: &Connection,
-        statements: &Statements,
-        username: &DatabaseIdentifier,
-        password: &Plaintext,
-    ) -> Result<(), DatabaseError> {
-        let change = Change::SetPassword { password: crate::password_text(password)? };
-        self.change(connection, statements, username, change).await.map(drop)
+    fn set_password<'a>(
+        &'a self,
+        connection: &'a Connection,
+        statements: &'a Statements,
+        username: &'a DatabaseIdentifier,
+        password: &'a Plaintext,
+    ) -> BoxFuture<'a, Result<(), DatabaseError>> {
+        Box::pin(async move {
+            let change = Change::SetPassword { password: crate::password_text(password)? };
+            self.change(connection, statements, username, change).await.map(drop)
+        })
     }
 
-    async fn verify_password(
-        &self,
-        connection: &Connection,
-        username: &DatabaseIdentifier,
-        password: &Plaintext,
-    ) -> Result<Verification, DatabaseError> {
-        let password = crate::password_text(password)?;
-        let turn = self.turn(connection, Queue::Requests).await?;
-        turn.run(
-            postgres::accounts::verify_password(turn.endpoint(), username, password).boxed(),
-            mysql::verify_password(turn.endpoint(), username, password).boxed(),
-        )
-        .await
+    fn verify_password<'a>(
+        &'a self,
+        connection: &'a Connection,
+        username: &'a DatabaseIdentifier,
+        password: &'a Plaintext,
+    ) -> BoxFuture<'a, Result<Verification, DatabaseError>> {
+        Box::pin(async move {
+            let password = crate::password_text(password)?;
+            let turn = self.turn(connection, Queue::Requests).await?;
+            turn.run(
+                postgres::accounts::verify_password(turn.endpoint(), username, password).boxed(),
+                mysql::verify_password(turn.endpoint(), username, password).boxed(),
+            )
+            .await
+        })
     }
 
-    async fn probe_password(
-        &self,
-        connection: &Connection,
-        username: &DatabaseIdentifier,
-        password: &Plaintext,
-    ) -> Result<Verification, DatabaseError> {
-        let password = crate::password_text(password)?;
-        let turn = self.turn(connection, Queue::Requests).await?;
-        turn.run(
-            postgres::accounts::verify_password(turn.endpoint(), username, password).boxed(),
-            mysql::probe_password(turn.endpoint(), username, password).boxed(),
-        )
-        .await
+    fn probe_password<'a>(
+        &'a self,
+        connection: &'a Connection,
+        username: &'a DatabaseIdentifier,
+        password: &'a Plaintext,
+    ) -> BoxFuture<'a, Result<Verification, DatabaseError>> {
+        Box::pin(async move {
+            let password = crate::password_text(password)?;
+            let turn = self.turn(connection, Queue::Requests).await?;
+            turn.run(
+                postgres::accounts::verify_password(turn.endpoint(), username, password).boxed(),
+                mysql::probe_password(turn.endpoint(), username, password).boxed(),
+            )
+            .await
+        })
     }
 
-    async fn inspect(
-        &self,
-        connection: &Connection,
-        username: &DatabaseIdentifier,
-    ) -> Result<Inspection, DatabaseError> {
-        let turn = self.turn(connection, Queue::Requests).await?;
-        turn.run(
-            postgres::inspect(turn.endpoint(), username).boxed(),
-            mysql::inspect(turn.endpoint(), username).boxed(),
-        )
-        .await
+    fn inspect<'a>(
+        &'a self,
+        connection: &'a Connection,
+        username: &'a DatabaseIdentifier,
+    ) -> BoxFuture<'a, Result<Inspection, DatabaseError>> {
+        Box::pin(async move {
+            let turn = self.turn(connection, Queue::Requests).await?;
+            turn.run(
+                postgres::inspect(turn.endpoint(), username).boxed(),
+                mysql::inspect(turn.endpoint(), username).boxed(),
+            )
+            .await
+        })
     }
 }
 
-#[async_trait]
 impl Accounts for DatabaseServers {
-    async fn verify_connection(&self, connection: &Connection) -> Result<(), DatabaseError> {
-        let turn = self.turn(connection, Queue::Requests).await?;
-        turn.run(
-            postgres::accounts::verify_connection(turn.endpoint()).boxed(),
-            mysql::accounts::verify_connection(turn.endpoint()).boxed(),
-        )
-        .await
+    fn verify_connection<'a>(
+        &'a self,
+        connection: &'a Connection,
+    ) -> BoxFuture<'a, Result<(), DatabaseError>> {
+        Box::pin(async move {
+            let turn = self.turn(connection, Queue::Requests).await?;
+            turn.run(
+                postgres::accounts::verify_connection(turn.endpoint()).boxed(),
+                mysql::accounts::verify_connection(turn.endpoint()).boxed(),
+            )
+            .await
+        })
     }
 
-    async fn log_settings(&self, connection: &Connection) -> Result<Vec<LogSetting>, DatabaseError> {
-        let turn = self.turn(connection, Queue::Requests).await?;
-        turn.run(postgres::log_settings(turn.endpoint()).boxed(), async { Ok(Vec::new()) }.boxed()).await
+    fn log_settings<'a>(
+        &'a self,
+        connection: &'a Connection,
+    ) -> BoxFuture<'a, Result<Vec<LogSetting>, DatabaseError>> {
+        Box::pin(async move {
+            let turn = self.turn(connection, Queue::Requests).await?;
+            turn.run(postgres::log_settings(turn.endpoint()).boxed(), async { Ok(Vec::new()) }.boxed()).await
+        })
     }
 
-    async fn create(
-        &self,
-        connection: &Connection,
-        statements: &Statements,
-        username: &DatabaseIdentifier,
-        password: &Plaintext,
+    fn create<'a>(
+        &'a self,
+        connection: &'a Connection,
+        statements: &'a Statements,
+        username: &'a DatabaseIdentifier,
+        password: &'a Plaintext,
         expires_at: Timestamp,
-    ) -> Result<Vec<String>, DatabaseError> {
-        if statements.is_empty() {
-            return Err(DatabaseError::new(RotationFault::Refused, "the role has no creation statements"));
-        }
-        refuse_own_account(connection, username)?;
-        let change = Change::Create { password: crate::password_text(password)?, expires_at };
-        self.change(connection, statements, username, change).await
+    ) -> BoxFuture<'a, Result<Vec<String>, DatabaseError>> {
+        Box::pin(async move {
+            if statements.is_empty() {
+                return Err(DatabaseError::new(
+                    RotationFault::Refused,
+                    "the role has no creation statements",
+                ));
+            }
+            refuse_own_account(connection, username)?;
+            let change = Change::Create { password: crate::password_text(password)?, expires_at };
+            self.change(connection, statements, username, change).await
+        })
     }
 
-    async fn extend(
-        &self,
-        connection: &Connection,
-        statements: &Statements,
-        username: &DatabaseIdentifier,
+    fn extend<'a>(
+        &'a self,
+        connection: &'a Connection,
+        statements: &'a Statements,
+        username: &'a DatabaseIdentifier,
         expires_at: Timestamp,
-    ) -> Result<(), DatabaseError> {
-        // MySQL accounts have no expiry time.
-        if statements.is_empty() && connection.dialect() == Dialect::MySql {
-            return Ok(());
-        }
-        refuse_own_account(connection, username)?;
-        self.change(connection, statements, username, Change::Extend { expires_at }).await.map(drop)
+    ) -> BoxFuture<'a, Result<(), DatabaseError>> {
+        Box::pin(async move {
+            // MySQL accounts have no expiry time.
+            if statements.is_empty() && connection.dialect() == Dialect::MySql {
+                return Ok(());
+            }
+            refuse_own_account(connection, username)?;
+            self.change(connection, statements, username, Change::Extend { expires_at }).await.map(drop)
+        })
     }
 
-    async fn open_session(&self, connection: &Connection) -> Result<Box<dyn OpenSession>, DatabaseError> {
-        let turn = self.turn(connection, Queue::Requests).await?;
-        turn.run(
-            postgres::accounts::open_session(turn.endpoint()).boxed(),
-            mysql::accounts::open_session(turn.endpoint()).boxed(),
-        )
-        .await
+    fn open_session<'a>(
+        &'a self,
+        connection: &'a Connection,
+    ) -> BoxFuture<'a, Result<Box<dyn OpenSession>, DatabaseError>> {
+        Box::pin(async move {
+            let turn = self.turn(connection, Queue::Requests).await?;
+            turn.run(
+                postgres::accounts::open_session(turn.endpoint()).boxed(),
+                mysql::accounts::open_session(turn.endpoint()).boxed(),
+            )
+            .await
+        })
     }
 
-    async fn revoke(
-        &self,
-        connection: &Connection,
-        statements: &Statements,
-        username: &DatabaseIdentifier,
-    ) -> Result<Vec<String>, DatabaseError> {
-        refuse_own_account(connection, username)?;
-        let turn = self.turn(connection, Queue::Revocations).await?;
-        let call = Call { endpoint: turn.endpoint(), statements, username };
-        let warnings = turn.run(postgres::revoke(call).boxed(), mysql::revoke(call).boxed()).await?;
-        for warning in &warnings {
-            tracing::warn!(username = username.as_str(), "revoked an account, but {warning}");
-        }
-        Ok(warnings)
+    fn revoke<'a>(
+        &'a self,
+        connection: &'a Connection,
+        statements: &'a Statements,
+        username: &'a DatabaseIdentifier,
+    ) -> BoxFuture<'a, Result<Vec<String>, DatabaseError>> {
+        Box::pin(async move {
+            refuse_own_account(connection, username)?;
+            let turn = self.turn(connection, Queue::Revocations).await?;
+            let call = Call { endpoint: turn.endpoint(), statements, username };
+            let warnings = turn.run(postgres::revoke(call).boxed(), mysql::revoke(call).boxed()).await?;
+            for warning in &warnings {
+                tracing::warn!(username = username.as_str(), "revoked an account, but {warning}");
+            }
+            Ok(warnings)
+        })
     }
 }

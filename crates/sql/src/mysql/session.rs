@@ -3,8 +3,8 @@
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::target::{DatabaseHost, DatabaseIdentifier};
 use mysql_async::prelude::Queryable;
@@ -34,11 +34,12 @@ pub(super) struct Session {
     connection: Conn,
 }
 
-#[async_trait]
 impl OpenSession for Session {
-    async fn is_open(&mut self) -> bool {
-        let answer = timeout(Duration::from_secs(STATEMENT_SECONDS_MAX), self.execute("SELECT 1")).await;
-        !matches!(answer, Ok(Err(_)))
+    fn is_open(&mut self) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let answer = timeout(Duration::from_secs(STATEMENT_SECONDS_MAX), self.execute("SELECT 1")).await;
+            !matches!(answer, Ok(Err(_)))
+        })
     }
 }
 

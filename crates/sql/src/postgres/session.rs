@@ -9,8 +9,7 @@ use std::pin::pin;
 use std::task::{Poll, ready};
 use std::time::Duration;
 
-use async_trait::async_trait;
-use futures::future::{Either, join, select};
+use futures::future::{BoxFuture, Either, join, select};
 use hyperion_vault_core::target::{DatabaseHost, DatabaseIdentifier, SslMode, Target};
 use tokio::time::timeout;
 use tokio_postgres::config::{ChannelBinding, SslMode as LibrarySslMode, SslNegotiation};
@@ -77,11 +76,12 @@ struct Link {
     has_ignored_grant: bool,
 }
 
-#[async_trait]
 impl OpenSession for Session {
-    async fn is_open(&mut self) -> bool {
-        let answer = timeout(Duration::from_secs(STATEMENT_SECONDS_MAX), self.execute("SELECT 1")).await;
-        !matches!(answer, Ok(Err(_)))
+    fn is_open(&mut self) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let answer = timeout(Duration::from_secs(STATEMENT_SECONDS_MAX), self.execute("SELECT 1")).await;
+            !matches!(answer, Ok(Err(_)))
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_engine::memory::MemoryHost;
@@ -36,7 +36,6 @@ impl<'a> Follower<'a> {
     }
 }
 
-#[async_trait]
 impl Host for Follower<'_> {
     fn mount(&self) -> &MountInfo {
         self.leader.mount()
@@ -64,24 +63,32 @@ impl Host for Follower<'_> {
         self.snapshot().list(table, prefix, after, limit)
     }
 
-    async fn commit(&self, transaction: Transaction) -> Result<Revision, EngineError> {
-        let left = self.commits_left.load(Relaxed).checked_sub(1);
-        self.commits_left
-            .store(left.ok_or_else(|| EngineError::Unavailable("no quorum".to_owned()))?, Relaxed);
-        self.leader.commit(transaction).await
+    fn commit(&self, transaction: Transaction) -> BoxFuture<'_, Result<Revision, EngineError>> {
+        Box::pin(async move {
+            let left = self.commits_left.load(Relaxed).checked_sub(1);
+            self.commits_left
+                .store(left.ok_or_else(|| EngineError::Unavailable("no quorum".to_owned()))?, Relaxed);
+            self.leader.commit(transaction).await
+        })
     }
 
-    async fn catch_up(&self) -> Result<(), EngineError> {
-        self.barriers.fetch_add(1, Relaxed);
-        Ok(())
+    fn catch_up(&self) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(async move {
+            self.barriers.fetch_add(1, Relaxed);
+            Ok(())
+        })
     }
 
-    async fn begin_lease(&self, lease: NewLease, transaction: Transaction) -> Result<Lease, EngineError> {
-        self.leader.begin_lease(lease, transaction).await
+    fn begin_lease(
+        &self,
+        lease: NewLease,
+        transaction: Transaction,
+    ) -> BoxFuture<'_, Result<Lease, EngineError>> {
+        self.leader.begin_lease(lease, transaction)
     }
 
-    async fn discard_lease(&self, is_revoked: bool) -> Result<(), EngineError> {
-        self.leader.discard_lease(is_revoked).await
+    fn discard_lease(&self, is_revoked: bool) -> BoxFuture<'_, Result<(), EngineError>> {
+        self.leader.discard_lease(is_revoked)
     }
 
     fn is_leased(&self, resource: &str) -> Result<bool, EngineError> {
@@ -96,9 +103,11 @@ impl Host for Follower<'_> {
         Ok(())
     }
 
-    async fn run_blocking(&self, job: Box<dyn FnOnce() + Send>) -> Result<(), EngineError> {
-        self.offloads.fetch_add(1, Relaxed);
-        self.leader.run_blocking(job).await
+    fn run_blocking(&self, job: Box<dyn FnOnce() + Send>) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(async move {
+            self.offloads.fetch_add(1, Relaxed);
+            self.leader.run_blocking(job).await
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Job, RunsOn, report};
 use hyperion_vault_app::ports::View;
@@ -38,7 +38,6 @@ struct Due {
     name: EnvironmentName,
 }
 
-#[async_trait]
 impl Job for PreviewExpiry {
     fn name(&self) -> &'static str {
         NAME
@@ -48,8 +47,10 @@ impl Job for PreviewExpiry {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        report("failed to delete expired previews", self.expire_due().await).unwrap_or(INTERVAL)
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            report("failed to delete expired previews", self.expire_due().await).unwrap_or(INTERVAL)
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject};
@@ -14,7 +14,6 @@ pub struct AuditRetention {
     pub node_id: u64,
 }
 
-#[async_trait]
 impl Source for AuditRetention {
     fn name(&self) -> &'static str {
         "audit retention"
@@ -24,7 +23,17 @@ impl Source for AuditRetention {
         Scope::Node
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(self.find_problems(now, findings))
+    }
+}
+
+impl AuditRetention {
+    async fn find_problems(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
         let config = self.audit_log.config();
         if config.retention_days.is_none() && !config.is_archived {
             return Ok(());

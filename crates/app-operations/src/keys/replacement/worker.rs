@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Job, RunsOn, report_readiness};
 use hyperion_vault_cluster::InternalCall;
@@ -65,7 +65,6 @@ impl KeyUpkeep {
     }
 }
 
-#[async_trait]
 impl Job for KeyUpkeep {
     fn name(&self) -> &'static str {
         "key upkeep"
@@ -75,8 +74,11 @@ impl Job for KeyUpkeep {
         RunsOn::EveryNode
     }
 
-    async fn round(&self) -> Duration {
-        let result = self.stop.run_until_cancelled(self.advance()).await.unwrap_or(Ok(()));
-        report_readiness("failed to load or replace a key", result).map_or(FAILURE_PAUSE, |()| POLL_INTERVAL)
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            let result = self.stop.run_until_cancelled(self.advance()).await.unwrap_or(Ok(()));
+            report_readiness("failed to load or replace a key", result)
+                .map_or(FAILURE_PAUSE, |()| POLL_INTERVAL)
+        })
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject};
 use hyperion_vault_app::state::replica::Replica;
@@ -67,7 +67,6 @@ pub struct RewrapProblems {
     pub is_enabled: bool,
 }
 
-#[async_trait]
 impl Source for RewrapProblems {
     fn name(&self) -> &'static str {
         "rewrapping"
@@ -77,21 +76,27 @@ impl Source for RewrapProblems {
         Scope::State
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        if !self.replica.is_leader() {
-            *self.polls.0.lock() = LastPoll::Outdated;
-        } else if !self.is_enabled {
-            return Ok(());
-        }
-        match &*self.polls.0.lock() {
-            LastPoll::NotTried | LastPoll::Outdated => findings.unchecked(|_| true),
-            LastPoll::Listed => {}
-            LastPoll::Refused { refusal, .. } => {
-                let cause = format!("the leader may not list the master key's rotations: {refusal}");
-                let problem = Problem::new(Code::RewrapUnknown, Subject::Cluster, now, cause, FIX);
-                findings.add(problem.with_command(&["kms", "rewrap-status"]));
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            if !self.replica.is_leader() {
+                *self.polls.0.lock() = LastPoll::Outdated;
+            } else if !self.is_enabled {
+                return Ok(());
             }
-        }
-        Ok(())
+            match &*self.polls.0.lock() {
+                LastPoll::NotTried | LastPoll::Outdated => findings.unchecked(|_| true),
+                LastPoll::Listed => {}
+                LastPoll::Refused { refusal, .. } => {
+                    let cause = format!("the leader may not list the master key's rotations: {refusal}");
+                    let problem = Problem::new(Code::RewrapUnknown, Subject::Cluster, now, cause, FIX);
+                    findings.add(problem.with_command(&["kms", "rewrap-status"]));
+                }
+            }
+            Ok(())
+        })
     }
 }

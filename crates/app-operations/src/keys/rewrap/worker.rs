@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Agenda, Job, PeriodicTimer, RunsOn, report};
 use hyperion_vault_app::keys::master_move::KeyMove;
@@ -89,7 +89,6 @@ impl RewrapTimers {
     }
 }
 
-#[async_trait]
 impl Job for Rewrap {
     fn name(&self) -> &'static str {
         "rewrap"
@@ -99,9 +98,11 @@ impl Job for Rewrap {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        report(KEYS_REMAIN, self.check_last_pass());
-        report("rewrap worker failed", self.run_due_work().await).unwrap_or(FAILURE_PAUSE)
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            report(KEYS_REMAIN, self.check_last_pass());
+            report("rewrap worker failed", self.run_due_work().await).unwrap_or(FAILURE_PAUSE)
+        })
     }
 
     fn agenda(&self, view: &View) -> Result<Agenda, AppError> {

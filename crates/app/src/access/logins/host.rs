@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_auth::{AuthError, Host, Statement};
 use hyperion_vault_core::auth::{
     AppRole, AppRoleSecretId, AuthName, ClusterSetting, GuardedBytes, MethodSetting, SettingKind, UserMapping,
@@ -62,7 +62,6 @@ impl<'a> MountHost<'a> {
     }
 }
 
-#[async_trait]
 impl Host for MountHost<'_> {
     fn mount(&self) -> &AuthName {
         self.mount
@@ -76,16 +75,25 @@ impl Host for MountHost<'_> {
         meta::feature_level(&*self.logins.replica.view()).map_err(AuthError::internal)
     }
 
-    async fn revoked_among(&self, certificates: &[&[u8]]) -> Result<Vec<Vec<u8>>, AuthError> {
-        let engines = self.logins.engines.as_ref();
-        let engines = engines.ok_or_else(|| AuthError::internal("logins have no access to revocations"))?;
-        Ok(engines.revoked_among(certificates).await?)
+    fn revoked_among<'a>(
+        &'a self,
+        certificates: &'a [&[u8]],
+    ) -> BoxFuture<'a, Result<Vec<Vec<u8>>, AuthError>> {
+        Box::pin(async move {
+            let engines = self.logins.engines.as_ref();
+            let engines =
+                engines.ok_or_else(|| AuthError::internal("logins have no access to revocations"))?;
+            Ok(engines.revoked_among(certificates).await?)
+        })
     }
 
-    async fn is_serial_revoked(&self, serial: &[u8]) -> Result<bool, AuthError> {
-        let engines = self.logins.engines.as_ref();
-        let engines = engines.ok_or_else(|| AuthError::internal("logins have no access to revocations"))?;
-        Ok(engines.is_serial_revoked(serial).await?)
+    fn is_serial_revoked<'a>(&'a self, serial: &'a [u8]) -> BoxFuture<'a, Result<bool, AuthError>> {
+        Box::pin(async move {
+            let engines = self.logins.engines.as_ref();
+            let engines =
+                engines.ok_or_else(|| AuthError::internal("logins have no access to revocations"))?;
+            Ok(engines.is_serial_revoked(serial).await?)
+        })
     }
 
     fn entropy(&self) -> &dyn Entropy {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_auth::{AuthError, Purpose, Verb, Verified};
 use hyperion_vault_core::auth::AuthName;
 use hyperion_vault_core::state::table::cluster_settings;
@@ -122,7 +122,6 @@ fn outage(error: &AuthError) -> Option<String> {
     Some(if is_repeated { message.clone() } else { format!("{message} ({detail})") })
 }
 
-#[async_trait]
 impl Caller for Logins {
     type Id = Provider;
 
@@ -174,13 +173,15 @@ impl Caller for Logins {
         ])
     }
 
-    async fn probe(&self, provider: &Provider) -> Result<CallOutcome, AppError> {
-        let mount = match provider {
-            Provider::Own(mount) => mount,
-            Provider::MigrationSource(mount) => return self.probe_source(mount).await,
-        };
-        let mounted = self.mounted(mount.as_str())?.ok_or(AppError::NO_SUCH_MOUNT)?;
-        let probed = self.implementation(mounted.method())?.probe(&MountHost::new(self, mount)).await;
-        probed.or_else(|error| outage(&error).map(CallOutcome::Unavailable).ok_or_else(|| error.into()))
+    fn probe<'a>(&'a self, provider: &'a Provider) -> BoxFuture<'a, Result<CallOutcome, AppError>> {
+        Box::pin(async move {
+            let mount = match provider {
+                Provider::Own(mount) => mount,
+                Provider::MigrationSource(mount) => return self.probe_source(mount).await,
+            };
+            let mounted = self.mounted(mount.as_str())?.ok_or(AppError::NO_SUCH_MOUNT)?;
+            let probed = self.implementation(mounted.method())?.probe(&MountHost::new(self, mount)).await;
+            probed.or_else(|error| outage(&error).map(CallOutcome::Unavailable).ok_or_else(|| error.into()))
+        })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::auth::{ClusterSetting, SettingKind};
 use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::state::table::meta;
@@ -52,7 +52,6 @@ impl RiskyLoginRoles {
     }
 }
 
-#[async_trait]
 impl Source for RiskyLoginRoles {
     fn name(&self) -> &'static str {
         "login roles"
@@ -62,16 +61,22 @@ impl Source for RiskyLoginRoles {
         Scope::State
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        let revision = meta::settings_revision(&*self.logins.replica.view())?;
-        let known = self.scanned.lock().clone().filter(|(scanned, _)| *scanned == revision);
-        if let Some((_, found)) = known {
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            let revision = meta::settings_revision(&*self.logins.replica.view())?;
+            let known = self.scanned.lock().clone().filter(|(scanned, _)| *scanned == revision);
+            if let Some((_, found)) = known {
+                findings.extend(found);
+                return Ok(());
+            }
+            let found = self.scan(now)?;
+            *self.scanned.lock() = Some((revision, found.clone()));
             findings.extend(found);
-            return Ok(());
-        }
-        let found = self.scan(now)?;
-        *self.scanned.lock() = Some((revision, found.clone()));
-        findings.extend(found);
-        Ok(())
+            Ok(())
+        })
     }
 }

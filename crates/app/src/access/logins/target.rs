@@ -1,6 +1,6 @@
 //! Lets an auth method read and change the one row that a request was authorized for.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::transition::AT_SOURCE;
 use hyperion_vault_auth::{
@@ -36,66 +36,16 @@ pub(super) struct RouteTarget<'a> {
     pub warnings: Vec<String>,
 }
 
-#[async_trait]
 impl Target for RouteTarget<'_> {
     fn read(&self) -> Result<Option<ClusterSetting>, AuthError> {
         Ok(self.logins.settings.read_row(self.key)?)
     }
 
-    async fn change(
-        &mut self,
-        change: &(dyn Fn(Option<ClusterSetting>) -> Result<ClusterSetting, AuthError> + Sync),
-    ) -> Result<(), AuthError> {
-        let mode = self.mode;
-        let route = self.route;
-        let logins = self.logins;
-        let (mount, kind, name) = self.key;
-        self.check_encrypted()?;
-        let can_fall_back = route.is_upsert && matches!(kind, SettingKind::User | SettingKind::AppRole);
-        let at_source = if can_fall_back { self.fields.flag(AT_SOURCE.name)? } else { None };
-        self.check_fields()?;
-        if let Some(old) = logins.settings.get(mount, kind, name)?.filter(|old| old.fallback().is_some())
-            && (resets_password(&old, &change(Some(old.clone()))?) || at_source == Some(false))
-        {
-            logins.settings.end_fallback(self.key, self.audit).await?;
-        }
-        if matches!(mode, Mode::Create { .. })
-            && let Some(old) = self.read()?
-            && is_equivalent(old, change(None)?)
-        {
-            return Ok(());
-        }
-        if kind == SettingKind::JwtConfig {
-            let old = logins.settings.get(mount, kind, name)?;
-            match changed_trust(old.as_ref(), &change(old.clone())?) {
-                Some(true) => self.audit.detail("unverified addresses trusted"),
-                Some(false) => self.audit.detail("unverified addresses no longer trusted"),
-                None => {}
-            }
-        }
-        let clears_policies = self.fields.is_cleared("token_policies") || self.fields.is_cleared("policies");
-        let warning = Mutex::new(None);
-        let change = |old: Option<ClusterSetting>| {
-            if let (Mode::Create { conflict }, Some(_)) = (mode, &old) {
-                return Err(AppError::Conflict(conflict.to_owned()));
-            }
-            let fallback = logins
-                .next_fallback(old.as_ref().and_then(ClusterSetting::fallback), at_source == Some(true))?;
-            let former = old.as_ref().filter(|_| clears_policies).cloned();
-            let mut new = change(old)?;
-            if let Some(former) = former {
-                *warning.lock() = logins.keep_restricting_policies((mount, name), former, &mut new)?;
-            }
-            new.set_fallback(fallback);
-            let may_write = route.verb == Verb::Write || route.changes_field();
-            if !may_write || new.kind() != kind || route.purpose == Purpose::SecretIds {
-                return Err(AppError::internal("an auth method wrote a row that its route does not declare"));
-            }
-            Ok(new)
-        };
-        self.logins.settings.change_row(&self.permit, self.key, self.audit, change).await?;
-        self.warnings.extend(warning.into_inner());
-        Ok(())
+    fn change<'a>(
+        &'a mut self,
+        change: &'a (dyn Fn(Option<ClusterSetting>) -> Result<ClusterSetting, AuthError> + Sync),
+    ) -> BoxFuture<'a, Result<(), AuthError>> {
+        Box::pin(self.check_and_change(change))
     }
 
     fn check_fields(&mut self) -> Result<(), AuthError> {
@@ -165,9 +115,64 @@ impl RouteTarget<'_> {
         let role = SettingName::parse(mount.clone(), name.as_str()).map_err(AppError::internal)?;
         Ok(self.permit.caller().permit(call(role))?)
     }
+
+    async fn check_and_change(
+        &mut self,
+        change: &(dyn Fn(Option<ClusterSetting>) -> Result<ClusterSetting, AuthError> + Sync),
+    ) -> Result<(), AuthError> {
+        let mode = self.mode;
+        let route = self.route;
+        let logins = self.logins;
+        let (mount, kind, name) = self.key;
+        self.check_encrypted()?;
+        let can_fall_back = route.is_upsert && matches!(kind, SettingKind::User | SettingKind::AppRole);
+        let at_source = if can_fall_back { self.fields.flag(AT_SOURCE.name)? } else { None };
+        self.check_fields()?;
+        if let Some(old) = logins.settings.get(mount, kind, name)?.filter(|old| old.fallback().is_some())
+            && (resets_password(&old, &change(Some(old.clone()))?) || at_source == Some(false))
+        {
+            logins.settings.end_fallback(self.key, self.audit).await?;
+        }
+        if matches!(mode, Mode::Create { .. })
+            && let Some(old) = self.read()?
+            && is_equivalent(old, change(None)?)
+        {
+            return Ok(());
+        }
+        if kind == SettingKind::JwtConfig {
+            let old = logins.settings.get(mount, kind, name)?;
+            match changed_trust(old.as_ref(), &change(old.clone())?) {
+                Some(true) => self.audit.detail("unverified addresses trusted"),
+                Some(false) => self.audit.detail("unverified addresses no longer trusted"),
+                None => {}
+            }
+        }
+        let clears_policies = self.fields.is_cleared("token_policies") || self.fields.is_cleared("policies");
+        let warning = Mutex::new(None);
+        let change = |old: Option<ClusterSetting>| {
+            if let (Mode::Create { conflict }, Some(_)) = (mode, &old) {
+                return Err(AppError::Conflict(conflict.to_owned()));
+            }
+            let fallback = logins
+                .next_fallback(old.as_ref().and_then(ClusterSetting::fallback), at_source == Some(true))?;
+            let former = old.as_ref().filter(|_| clears_policies).cloned();
+            let mut new = change(old)?;
+            if let Some(former) = former {
+                *warning.lock() = logins.keep_restricting_policies((mount, name), former, &mut new)?;
+            }
+            new.set_fallback(fallback);
+            let may_write = route.verb == Verb::Write || route.changes_field();
+            if !may_write || new.kind() != kind || route.purpose == Purpose::SecretIds {
+                return Err(AppError::internal("an auth method wrote a row that its route does not declare"));
+            }
+            Ok(new)
+        };
+        self.logins.settings.change_row(&self.permit, self.key, self.audit, change).await?;
+        self.warnings.extend(warning.into_inner());
+        Ok(())
+    }
 }
 
-#[async_trait]
 impl SecretIds for RouteTarget<'_> {
     fn role_id(&self) -> Result<Option<AuthName>, AuthError> {
         Ok(self.logins.role_id(&self.permit(call::ReadRoleId)?)?)
@@ -177,29 +182,38 @@ impl SecretIds for RouteTarget<'_> {
         Ok(self.logins.secret_ids(&self.permit(call::ListSecretIds)?)?)
     }
 
-    async fn find_secret_id(
-        &mut self,
-        selector: SecretIdSelector<'_>,
-    ) -> Result<Option<AppRoleSecretId>, AuthError> {
-        let permit = self.permit(|role| call::LookUpSecretId(SecretIdPath { role, selector }))?;
-        match self.logins.find_secret_id(&permit)? {
-            None => self.logins.pending_secret_id(permit.target()).await,
-            found => Ok(found),
-        }
+    fn find_secret_id<'a>(
+        &'a mut self,
+        selector: SecretIdSelector<'a>,
+    ) -> BoxFuture<'a, Result<Option<AppRoleSecretId>, AuthError>> {
+        Box::pin(async move {
+            let permit = self.permit(|role| call::LookUpSecretId(SecretIdPath { role, selector }))?;
+            match self.logins.find_secret_id(&permit)? {
+                None => self.logins.pending_secret_id(permit.target()).await,
+                found => Ok(found),
+            }
+        })
     }
 
-    async fn issue_secret_id(
-        &mut self,
-        custom: Option<&str>,
+    fn issue_secret_id<'a>(
+        &'a mut self,
+        custom: Option<&'a str>,
         input: SecretIdInput,
-    ) -> Result<Option<IssuedSecretId>, AuthError> {
-        let permit = self.permit(|role| call::CreateSecretId(NewSecretId { role, custom }))?;
-        self.check_fields()?;
-        Ok(self.logins.issue_secret_id(&permit, input, self.audit).await?)
+    ) -> BoxFuture<'a, Result<Option<IssuedSecretId>, AuthError>> {
+        Box::pin(async move {
+            let permit = self.permit(|role| call::CreateSecretId(NewSecretId { role, custom }))?;
+            self.check_fields()?;
+            Ok(self.logins.issue_secret_id(&permit, input, self.audit).await?)
+        })
     }
 
-    async fn revoke_secret_id(&mut self, selector: SecretIdSelector<'_>) -> Result<bool, AuthError> {
-        let permit = self.permit(|role| call::DestroySecretId(SecretIdPath { role, selector }))?;
-        Ok(self.logins.revoke_secret_id(&permit, self.audit).await?)
+    fn revoke_secret_id<'a>(
+        &'a mut self,
+        selector: SecretIdSelector<'a>,
+    ) -> BoxFuture<'a, Result<bool, AuthError>> {
+        Box::pin(async move {
+            let permit = self.permit(|role| call::DestroySecretId(SecretIdPath { role, selector }))?;
+            Ok(self.logins.revoke_secret_id(&permit, self.audit).await?)
+        })
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_audit::{Action, AuditContext};
 use hyperion_vault_core::auth::KvMount;
 use hyperion_vault_engine::{Authority, Host, Request, Verb};
@@ -36,7 +36,6 @@ struct Progress {
     mounts: BTreeMap<[u8; 16], Sources>,
 }
 
-#[async_trait]
 impl Job for Publisher {
     fn name(&self) -> &'static str {
         "public CA material"
@@ -46,12 +45,14 @@ impl Job for Publisher {
         RunsOn::EveryNode
     }
 
-    async fn round(&self) -> Duration {
-        let started = Instant::now();
-        if self.engines.replica.check_prepared().is_ok() {
-            report("failed to prepare CRLs and KRLs for a KMS outage", self.run().await);
-        }
-        (started.elapsed() * PAUSE_FACTOR).clamp(ROUND_PAUSE, ROUND_PAUSE_MAX)
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            let started = Instant::now();
+            if self.engines.replica.check_prepared().is_ok() {
+                report("failed to prepare CRLs and KRLs for a KMS outage", self.run().await);
+            }
+            (started.elapsed() * PAUSE_FACTOR).clamp(ROUND_PAUSE, ROUND_PAUSE_MAX)
+        })
     }
 }
 

@@ -1,6 +1,6 @@
 //! The database accounts that a secret rotates.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::secret::{SealedVersion, Secret, VersionNumber};
@@ -18,12 +18,15 @@ const MANAGED: &str = "a static role of a database mount already rotates this ac
     other's password; delete the role first";
 
 /// The database accounts whose passwords secrets engines rotate.
-#[async_trait]
 pub trait ManagedAccounts: Send + Sync {
     /// Whether any enabled mount can manage accounts. This needs no KMS.
     fn has_account_mounts(&self) -> Result<bool, AppError>;
 
-    async fn rotates(&self, account: &DatabaseAccount, audit: &mut AuditContext) -> Result<bool, AppError>;
+    fn rotates<'a>(
+        &'a self,
+        account: &'a DatabaseAccount,
+        audit: &'a mut AuditContext,
+    ) -> BoxFuture<'a, Result<bool, AppError>>;
 }
 
 /// `username` is the secret's own.

@@ -6,8 +6,7 @@ mod failing_secrets;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::policy::permit_scheduled_rotation;
 use hyperion_vault_core::rotation::jitter_ms;
@@ -48,7 +47,6 @@ pub struct Rotation {
     pub stop: CancellationToken,
 }
 
-#[async_trait]
 impl Job for Rotation {
     fn name(&self) -> &'static str {
         "rotation"
@@ -58,14 +56,17 @@ impl Job for Rotation {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        // Targets are encrypted.
-        if report_readiness("rotation cannot run", self.check_keys()).is_none() {
-            return Duration::from_millis(250);
-        }
-        let could_use_kms = self.replica.can_use_kms();
-        let pause = report("failed to start due rotations", self.rotate_due().await).unwrap_or(FAILURE_DELAY);
-        if could_use_kms && self.replica.can_use_kms() { pause } else { pause.min(KMS_POLL_INTERVAL) }
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            // Targets are encrypted.
+            if report_readiness("rotation cannot run", self.check_keys()).is_none() {
+                return Duration::from_millis(250);
+            }
+            let could_use_kms = self.replica.can_use_kms();
+            let pause =
+                report("failed to start due rotations", self.rotate_due().await).unwrap_or(FAILURE_DELAY);
+            if could_use_kms && self.replica.can_use_kms() { pause } else { pause.min(KMS_POLL_INTERVAL) }
+        })
     }
 
     fn agenda(&self, view: &View) -> Result<Agenda, AppError> {

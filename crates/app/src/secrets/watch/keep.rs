@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::state::command::KeepChanges;
 use hyperion_vault_core::state::table::{changes, meta};
@@ -22,7 +22,6 @@ pub struct WatchKeep {
     pub keep: u64,
 }
 
-#[async_trait]
 impl Job for WatchKeep {
     fn name(&self) -> &'static str {
         "watch history"
@@ -32,8 +31,10 @@ impl Job for WatchKeep {
         RunsOn::Leader
     }
 
-    async fn round(&self) -> Duration {
-        report("failed to apply VAULT_WATCH_KEEP", self.resize().await).unwrap_or(FAILURE_DELAY)
+    fn round(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            report("failed to apply VAULT_WATCH_KEEP", self.resize().await).unwrap_or(FAILURE_DELAY)
+        })
     }
 }
 

@@ -7,7 +7,7 @@ mod role_names;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::access::auth_mounts::AuthMounts;
 use hyperion_vault_app::access::logins::{Entry, LoginError, Logins, Mode, MountedAuthMethod, Origin};
 use hyperion_vault_app::access::policies::Policies;
@@ -54,29 +54,41 @@ struct FakeKubernetes {
     response: Mutex<Value>,
 }
 
-#[async_trait]
 impl IdentityProvider for FakeKubernetes {
-    async fn document(&self, _: &str, _: Option<&str>) -> Result<Vec<u8>, ProviderError> {
-        Err(ProviderError::Unavailable("no issuer".to_owned()))
+    fn document<'a>(
+        &'a self,
+        _: &'a str,
+        _: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<Vec<u8>, ProviderError>> {
+        Box::pin(async { Err(ProviderError::Unavailable("no issuer".to_owned())) })
     }
 
-    async fn request(&self, _: ProviderRequest<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
-        Err(ProviderError::Refused)
+    fn request<'a>(
+        &'a self,
+        _: ProviderRequest<'a>,
+    ) -> BoxFuture<'a, Result<Zeroizing<Vec<u8>>, ProviderError>> {
+        Box::pin(async { Err(ProviderError::Refused) })
     }
 
-    async fn namespace(&self, _: KubernetesApi<'_>, _: &str) -> Result<Vec<u8>, ProviderError> {
-        Err(ProviderError::Refused)
+    fn namespace<'a>(
+        &'a self,
+        _: KubernetesApi<'a>,
+        _: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<u8>, ProviderError>> {
+        Box::pin(async { Err(ProviderError::Refused) })
     }
 
-    async fn review_token(
-        &self,
-        api: KubernetesApi<'_>,
+    fn review_token<'a>(
+        &'a self,
+        api: KubernetesApi<'a>,
         review: Zeroizing<Vec<u8>>,
-    ) -> Result<Vec<u8>, ProviderError> {
-        let requests =
-            json!({"asked": serde_json::from_slice::<Value>(&review).unwrap(), "by": api.reviewer});
-        self.requests.lock().push(requests);
-        Ok(serde_json::to_vec(&*self.response.lock()).unwrap())
+    ) -> BoxFuture<'a, Result<Vec<u8>, ProviderError>> {
+        Box::pin(async move {
+            let requests =
+                json!({"asked": serde_json::from_slice::<Value>(&review).unwrap(), "by": api.reviewer});
+            self.requests.lock().push(requests);
+            Ok(serde_json::to_vec(&*self.response.lock()).unwrap())
+        })
     }
 }
 

@@ -5,8 +5,7 @@ mod bundles;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::cluster_settings::ClusterSettings;
 use hyperion_vault_app::keys::envelope::Envelopes;
@@ -37,7 +36,6 @@ const ADA: &str = "userpass/ada";
 /// The other nodes, which never respond.
 struct Absent(Vec<u64>);
 
-#[async_trait]
 impl Peers for Absent {
     fn own_id(&self) -> u64 {
         1
@@ -47,8 +45,8 @@ impl Peers for Absent {
         self.0.clone()
     }
 
-    async fn request(&self, _: u64, _: Vec<u8>, _: Duration) -> Result<Vec<u8>, String> {
-        Err("no peers".to_owned())
+    fn request(&self, _: u64, _: Vec<u8>, _: Duration) -> BoxFuture<'_, Result<Vec<u8>, String>> {
+        Box::pin(async { Err("no peers".to_owned()) })
     }
 }
 

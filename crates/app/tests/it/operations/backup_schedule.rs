@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::jobs::Job;
 use hyperion_vault_app::problem::{Facts, Findings, Problem, Source};
 use hyperion_vault_app::state::replica::Replica;
@@ -121,29 +121,30 @@ async fn new_day_makes_a_backup_due_whatever_the_timer_says() {
 /// Lists these files, or never answers.
 struct ListingStore(Option<Vec<StoredFile>>);
 
-#[async_trait]
 impl BackupStore for ListingStore {
     fn location(&self) -> String {
         "the bucket".to_owned()
     }
 
-    async fn list(&self) -> Result<Vec<StoredFile>, StoreError> {
-        match &self.0 {
-            Some(files) => Ok(files.clone()),
-            None => std::future::pending().await,
-        }
+    fn list(&self) -> BoxFuture<'_, Result<Vec<StoredFile>, StoreError>> {
+        Box::pin(async move {
+            match &self.0 {
+                Some(files) => Ok(files.clone()),
+                None => std::future::pending().await,
+            }
+        })
     }
 
-    async fn put(&self, _: &str, _: SpooledBackup) -> Result<(), StoreError> {
-        panic!("a listing writes nothing")
+    fn put<'a>(&'a self, _: &'a str, _: SpooledBackup) -> BoxFuture<'a, Result<(), StoreError>> {
+        Box::pin(async { panic!("a listing writes nothing") })
     }
 
-    async fn get(&self, _: &str, _: &Path) -> Result<SpooledBackup, StoreError> {
-        panic!("a listing reads no backup")
+    fn get<'a>(&'a self, _: &'a str, _: &'a Path) -> BoxFuture<'a, Result<SpooledBackup, StoreError>> {
+        Box::pin(async { panic!("a listing reads no backup") })
     }
 
-    async fn remove(&self, _: &str) -> Result<(), StoreError> {
-        panic!("a listing removes nothing")
+    fn remove<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Result<(), StoreError>> {
+        Box::pin(async { panic!("a listing removes nothing") })
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::jobs::Job;
 use hyperion_vault_app::problem::{Code, Findings, Problem, Source, Subject};
 use hyperion_vault_app::state::replica::Replica;
@@ -46,32 +46,34 @@ struct Attempt {
     body: Value,
 }
 
-#[async_trait]
 impl Transport for Outside {
     fn check_url(&self, _: &str) -> Result<(), String> {
         Ok(())
     }
 
-    async fn send(&self, request: Outgoing<'_>) -> Result<(), Undelivered> {
-        let json = request.json.unwrap_or_default();
-        if let Some(&(_, failure)) = self.objections.lock().iter().find(|(text, _)| json.contains(text)) {
-            return Err(Undelivered { failure, ..Undelivered::new("it objects") });
-        }
-        let id = request.headers.first().map(|(_, id)| id.clone());
-        let body = serde_json::from_str(request.json.unwrap_or("null")).unwrap();
-        self.attempts.lock().entry(request.url.to_owned()).or_default().push(Attempt { id, body });
-        if self.dead.lock().iter().all(|dead| *dead != request.url) {
-            return Ok(());
-        }
-        sleep(Duration::from_secs(5)).await;
-        Err(Undelivered::new("it timed out"))
+    fn send<'a>(&'a self, request: Outgoing<'a>) -> BoxFuture<'a, Result<(), Undelivered>> {
+        Box::pin(async move {
+            let json = request.json.unwrap_or_default();
+            if let Some(&(_, failure)) = self.objections.lock().iter().find(|(text, _)| json.contains(text)) {
+                return Err(Undelivered { failure, ..Undelivered::new("it objects") });
+            }
+            let id = request.headers.first().map(|(_, id)| id.clone());
+            let body = serde_json::from_str(request.json.unwrap_or("null")).unwrap();
+            self.attempts.lock().entry(request.url.to_owned()).or_default().push(Attempt { id, body });
+            if self.dead.lock().iter().all(|dead| *dead != request.url) {
+                return Ok(());
+            }
+            sleep(Duration::from_secs(5)).await;
+            Err(Undelivered::new("it timed out"))
+        })
     }
 }
 
-#[async_trait]
 impl ProblemFeed for Outside {
-    async fn current(&self) -> Arc<ProblemList> {
-        Arc::new(ProblemList::new(self.problems.lock().clone(), Vec::new(), Timestamp::EPOCH))
+    fn current(&self) -> BoxFuture<'_, Arc<ProblemList>> {
+        Box::pin(async move {
+            Arc::new(ProblemList::new(self.problems.lock().clone(), Vec::new(), Timestamp::EPOCH))
+        })
     }
 }
 

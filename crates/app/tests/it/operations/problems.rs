@@ -5,7 +5,7 @@ mod lasting;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::{
     ClusterStatus, MemberChange, MemberStatus, Membership, MembershipError, Peers,
@@ -23,7 +23,6 @@ use crate::fixtures::disk::Disk;
 /// Node 2 runs an older release and lacks the KMS. Node 3 is down.
 struct MixedCluster;
 
-#[async_trait]
 impl Peers for MixedCluster {
     fn own_id(&self) -> u64 {
         1
@@ -33,13 +32,14 @@ impl Peers for MixedCluster {
         vec![2, 3]
     }
 
-    async fn request(&self, node: u64, _: Vec<u8>, _: Duration) -> Result<Vec<u8>, String> {
-        assert_eq!(node, 2, "a node that is down would delay the list");
-        Err("the peer can't serve the request".to_owned())
+    fn request(&self, node: u64, _: Vec<u8>, _: Duration) -> BoxFuture<'_, Result<Vec<u8>, String>> {
+        Box::pin(async move {
+            assert_eq!(node, 2, "a node that is down would delay the list");
+            Err("the peer can't serve the request".to_owned())
+        })
     }
 }
 
-#[async_trait]
 impl Membership for MixedCluster {
     fn status(&self) -> ClusterStatus {
         let members = (1..=3).map(|node_id| MemberStatus {
@@ -72,15 +72,14 @@ impl Membership for MixedCluster {
         }
     }
 
-    async fn change(&self, _: MemberChange) -> Result<(), MembershipError> {
-        Err(MembershipError::NoLeader)
+    fn change(&self, _: MemberChange) -> BoxFuture<'_, Result<(), MembershipError>> {
+        Box::pin(async { Err(MembershipError::NoLeader) })
     }
 }
 
 /// Whether the disk is full. With `None`, the check hangs.
 struct Scripted(Mutex<Option<Result<bool, AppError>>>);
 
-#[async_trait]
 impl Source for Scripted {
     fn name(&self) -> &'static str {
         "disk"
@@ -90,11 +89,17 @@ impl Source for Scripted {
         Scope::Node
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        let result = self.0.lock().clone();
-        let Some(is_full) = result else { return std::future::pending().await };
-        findings.extend(is_full?.then(|| disk_full(1, now)));
-        Ok(())
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            let result = self.0.lock().clone();
+            let Some(is_full) = result else { return std::future::pending().await };
+            findings.extend(is_full?.then(|| disk_full(1, now)));
+            Ok(())
+        })
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{FailedAttempt, RotationDependencies};
 use hyperion_vault_audit::{Outcome, Query};
@@ -65,51 +65,61 @@ impl Database {
     }
 }
 
-#[async_trait]
 impl Passwords for Database {
-    async fn inspect(&self, _: &Connection, role: &DatabaseIdentifier) -> Result<Inspection, DatabaseError> {
-        Ok(Inspection { exists: Some(self.password(role.as_str()).is_some()), ..Inspection::default() })
+    fn inspect<'a>(
+        &'a self,
+        _: &'a Connection,
+        role: &'a DatabaseIdentifier,
+    ) -> BoxFuture<'a, Result<Inspection, DatabaseError>> {
+        Box::pin(async move {
+            Ok(Inspection { exists: Some(self.password(role.as_str()).is_some()), ..Inspection::default() })
+        })
     }
 
-    async fn set_password(
-        &self,
-        connection: &Connection,
-        _: &Statements,
-        role: &DatabaseIdentifier,
-        new_password: &Plaintext,
-    ) -> Result<(), DatabaseError> {
-        yield_now().await;
-        self.check_fault()?;
-        let login = connection.login();
-        if self.password(login.username.as_str()) != Some(text(&login.password)) {
-            return Err(DatabaseError { fault: RotationFault::LoginRefused, detail: "28P01".to_owned() });
-        }
-        yield_now().await;
-        self.applied.fetch_add(1, Ordering::Relaxed);
-        self.set(role.as_str(), &text(new_password));
-        yield_now().await;
-        match *self.drops_responses.lock() {
-            true => {
-                Err(DatabaseError { fault: RotationFault::Unreachable, detail: "disconnected".to_owned() })
+    fn set_password<'a>(
+        &'a self,
+        connection: &'a Connection,
+        _: &'a Statements,
+        role: &'a DatabaseIdentifier,
+        new_password: &'a Plaintext,
+    ) -> BoxFuture<'a, Result<(), DatabaseError>> {
+        Box::pin(async move {
+            yield_now().await;
+            self.check_fault()?;
+            let login = connection.login();
+            if self.password(login.username.as_str()) != Some(text(&login.password)) {
+                return Err(DatabaseError { fault: RotationFault::LoginRefused, detail: "28P01".to_owned() });
             }
-            false => Ok(()),
-        }
+            yield_now().await;
+            self.applied.fetch_add(1, Ordering::Relaxed);
+            self.set(role.as_str(), &text(new_password));
+            yield_now().await;
+            match *self.drops_responses.lock() {
+                true => Err(DatabaseError {
+                    fault: RotationFault::Unreachable,
+                    detail: "disconnected".to_owned(),
+                }),
+                false => Ok(()),
+            }
+        })
     }
 
-    async fn verify_password(
-        &self,
-        _: &Connection,
-        role: &DatabaseIdentifier,
-        password: &Plaintext,
-    ) -> Result<Verification, DatabaseError> {
-        yield_now().await;
-        let held = self.gate.lock().take();
-        if let Some(release) = held {
-            release.notified().await;
-        }
-        self.check_fault()?;
-        let matches = self.password(role.as_str()) == Some(text(password));
-        Ok(if matches { Verification::Accepted } else { Verification::Refused })
+    fn verify_password<'a>(
+        &'a self,
+        _: &'a Connection,
+        role: &'a DatabaseIdentifier,
+        password: &'a Plaintext,
+    ) -> BoxFuture<'a, Result<Verification, DatabaseError>> {
+        Box::pin(async move {
+            yield_now().await;
+            let held = self.gate.lock().take();
+            if let Some(release) = held {
+                release.notified().await;
+            }
+            self.check_fault()?;
+            let matches = self.password(role.as_str()) == Some(text(password));
+            Ok(if matches { Verification::Accepted } else { Verification::Refused })
+        })
     }
 }
 

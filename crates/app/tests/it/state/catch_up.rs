@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::ports::{Consensus, ProposeError, View};
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_core::state::{Command, Outcome};
@@ -16,19 +16,20 @@ struct SlowCluster {
     reachable_until: Instant,
 }
 
-#[async_trait]
 impl Consensus for SlowCluster {
-    async fn try_read_index(&self, _: Duration) -> Option<u64> {
-        None
+    fn try_read_index(&self, _: Duration) -> BoxFuture<'_, Option<u64>> {
+        Box::pin(async { None })
     }
 
     fn has_reachable_leader(&self) -> bool {
         Instant::now() < self.reachable_until
     }
 
-    async fn barrier(&self) -> Result<(), ProposeError> {
-        sleep(self.barrier_time).await;
-        Ok(())
+    fn barrier(&self) -> BoxFuture<'_, Result<(), ProposeError>> {
+        Box::pin(async move {
+            sleep(self.barrier_time).await;
+            Ok(())
+        })
     }
 
     fn view(&self) -> View {
@@ -39,12 +40,12 @@ impl Consensus for SlowCluster {
         (self.view(), 0)
     }
 
-    async fn propose(&self, _: Command) -> Result<Outcome, ProposeError> {
-        Err(ProposeError::NoQuorum)
+    fn propose(&self, _: Command) -> BoxFuture<'_, Result<Outcome, ProposeError>> {
+        Box::pin(async { Err(ProposeError::NoQuorum) })
     }
 
-    async fn wait_applied(&self, _: u64, _: Duration) -> bool {
-        true
+    fn wait_applied(&self, _: u64, _: Duration) -> BoxFuture<'_, bool> {
+        Box::pin(async { true })
     }
 
     fn applied_index(&self) -> u64 {

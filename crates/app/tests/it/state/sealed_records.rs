@@ -4,6 +4,7 @@ mod revocations;
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use hyperion_vault_app::jobs::Job;
 use hyperion_vault_app::keys::envelope::Envelopes;
 use hyperion_vault_app::state::replica::request::{self, Basis};
@@ -168,7 +169,6 @@ fn replacement(env: &TestEnv, node: &Node, clock: &Arc<MockClock>) -> Arc<KeyRep
 
 struct NoPeers;
 
-#[async_trait::async_trait]
 impl hyperion_vault_app::ports::Peers for NoPeers {
     fn own_id(&self) -> u64 {
         1
@@ -178,8 +178,13 @@ impl hyperion_vault_app::ports::Peers for NoPeers {
         Vec::new()
     }
 
-    async fn request(&self, node: u64, _: Vec<u8>, _: std::time::Duration) -> Result<Vec<u8>, String> {
-        Err(format!("node {node} is not a member"))
+    fn request(
+        &self,
+        node: u64,
+        _: Vec<u8>,
+        _: std::time::Duration,
+    ) -> BoxFuture<'_, Result<Vec<u8>, String>> {
+        Box::pin(async move { Err(format!("node {node} is not a member")) })
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::memory::MemoryHost;
 use hyperion_vault_engine::{Engine, EngineError, Header, Host, Request, Response, Verb, resolve};
@@ -24,27 +24,45 @@ pub(super) struct Network {
     pub(super) contacted: Mutex<Vec<SocketAddr>>,
 }
 
-#[async_trait]
 impl ChallengeNetwork for Network {
-    async fn addresses(&self, name: &str, _: Option<SocketAddr>) -> Result<Vec<IpAddr>, String> {
-        let (loopback, remote) = ([127, 0, 0, 1].into(), [192, 0, 2, 1].into());
-        Ok(if name.starts_with("local") { vec![loopback] } else { vec![loopback, remote] })
+    fn addresses<'a>(
+        &'a self,
+        name: &'a str,
+        _: Option<SocketAddr>,
+    ) -> BoxFuture<'a, Result<Vec<IpAddr>, String>> {
+        Box::pin(async move {
+            let (loopback, remote) = ([127, 0, 0, 1].into(), [192, 0, 2, 1].into());
+            Ok(if name.starts_with("local") { vec![loopback] } else { vec![loopback, remote] })
+        })
     }
 
-    async fn text_records(&self, name: &str, _: Option<SocketAddr>) -> Result<Vec<Vec<u8>>, String> {
-        Ok(vec![
-            b"unrelated".to_vec(),
-            self.published.lock().get(name).cloned().ok_or("no record")?.into_bytes(),
-        ])
+    fn text_records<'a>(
+        &'a self,
+        name: &'a str,
+        _: Option<SocketAddr>,
+    ) -> BoxFuture<'a, Result<Vec<Vec<u8>>, String>> {
+        Box::pin(async move {
+            Ok(vec![
+                b"unrelated".to_vec(),
+                self.published.lock().get(name).cloned().ok_or("no record")?.into_bytes(),
+            ])
+        })
     }
 
-    async fn fetch(&self, url: &str, addresses: &[SocketAddr], _: usize) -> Result<Fetched, String> {
-        self.contacted.lock().extend(addresses);
-        let body = self.published.lock().get(url).cloned();
-        let Some(body) = body else { return std::future::pending().await };
-        Ok(match body.strip_prefix("-> ") {
-            Some(location) => Fetched::Redirect(location.to_owned()),
-            None => Fetched::Body(body.into_bytes()),
+    fn fetch<'a>(
+        &'a self,
+        url: &'a str,
+        addresses: &'a [SocketAddr],
+        _: usize,
+    ) -> BoxFuture<'a, Result<Fetched, String>> {
+        Box::pin(async move {
+            self.contacted.lock().extend(addresses);
+            let body = self.published.lock().get(url).cloned();
+            let Some(body) = body else { return std::future::pending().await };
+            Ok(match body.strip_prefix("-> ") {
+                Some(location) => Fetched::Redirect(location.to_owned()),
+                None => Fetched::Body(body.into_bytes()),
+            })
         })
     }
 }

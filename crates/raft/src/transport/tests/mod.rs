@@ -9,9 +9,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_fixtures::clock::MockClock;
 use openraft::network::{RPCOption, RaftNetworkFactory};
@@ -146,97 +146,130 @@ impl FakeNode {
     }
 }
 
-#[async_trait]
 impl PeerService for FakeNode {
-    async fn heartbeat(&self, caller: Caller) -> Result<HeartbeatResponse, Rejection> {
-        self.admit(&caller).await?;
-        Ok(heartbeat_response())
+    fn heartbeat(&self, caller: Caller) -> BoxFuture<'_, Result<HeartbeatResponse, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller).await?;
+            Ok(heartbeat_response())
+        })
     }
 
-    async fn vote(
+    fn vote(
         &self,
         caller: Caller,
         request: VoteRequest<TypeConfig>,
-    ) -> Result<VoteResponse<TypeConfig>, Rejection> {
-        self.admit(&caller).await?;
-        Ok(VoteResponse::new(request.vote, request.last_log_id, true))
+    ) -> BoxFuture<'_, Result<VoteResponse<TypeConfig>, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller).await?;
+            Ok(VoteResponse::new(request.vote, request.last_log_id, true))
+        })
     }
 
-    async fn pre_vote(
+    fn pre_vote(
         &self,
         caller: Caller,
         request: VoteRequest<TypeConfig>,
-    ) -> Result<VoteResponse<TypeConfig>, Rejection> {
-        self.admit(&caller).await?;
-        Ok(VoteResponse::new(request.vote, None, false))
+    ) -> BoxFuture<'_, Result<VoteResponse<TypeConfig>, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller).await?;
+            Ok(VoteResponse::new(request.vote, None, false))
+        })
     }
 
-    async fn append(&self, caller: Caller, appends: AppendStream) -> Result<AppendResultStream, Rejection> {
-        self.admit(&caller).await?;
-        let this = self.this.clone();
-        Ok(Box::pin(appends.then(move |append| {
-            let this = this.upgrade().unwrap();
-            async move {
-                this.wait_until_resumed().await;
-                this.take(append).map(Ok)
-            }
-        })))
+    fn append(
+        &self,
+        caller: Caller,
+        appends: AppendStream,
+    ) -> BoxFuture<'_, Result<AppendResultStream, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller).await?;
+            let this = self.this.clone();
+            let results: AppendResultStream = Box::pin(appends.then(move |append| {
+                let this = this.upgrade().unwrap();
+                async move {
+                    this.wait_until_resumed().await;
+                    this.take(append).map(Ok)
+                }
+            }));
+            Ok(results)
+        })
     }
 
-    async fn begin_snapshot(&self, caller: &Caller) -> Result<IncomingSnapshot, Rejection> {
-        self.admit(caller).await?;
-        Ok(self.snapshots.incoming().unwrap())
+    fn begin_snapshot<'a>(
+        &'a self,
+        caller: &'a Caller,
+    ) -> BoxFuture<'a, Result<IncomingSnapshot, Rejection>> {
+        Box::pin(async move {
+            self.admit(caller).await?;
+            Ok(self.snapshots.incoming().unwrap())
+        })
     }
 
-    async fn install_snapshot(
+    fn install_snapshot(
         &self,
         caller: Caller,
         vote: Vote,
         received: IncomingSnapshot,
-    ) -> Result<SnapshotResponse<TypeConfig>, Rejection> {
-        self.admit(&caller).await?;
-        let file = received.finish().unwrap();
-        let bytes = file.read_at(0, usize::try_from(file.bytes().unwrap()).unwrap()).unwrap();
-        self.installed.lock().push(bytes);
-        Ok(SnapshotResponse::new(vote))
+    ) -> BoxFuture<'_, Result<SnapshotResponse<TypeConfig>, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller).await?;
+            let file = received.finish().unwrap();
+            let bytes = file.read_at(0, usize::try_from(file.bytes().unwrap()).unwrap()).unwrap();
+            self.installed.lock().push(bytes);
+            Ok(SnapshotResponse::new(vote))
+        })
     }
 
-    async fn transfer_leader(
+    fn transfer_leader(
         &self,
         caller: Caller,
         request: TransferLeaderRequest<TypeConfig>,
-    ) -> Result<TransferLeaderResponse<TypeConfig>, Rejection> {
-        self.admit(&caller).await?;
-        let expected = request.last_log_id().copied();
-        Ok(Err(TransferLeaderError::LogNotFlushed { expected, actual: None }))
+    ) -> BoxFuture<'_, Result<TransferLeaderResponse<TypeConfig>, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller).await?;
+            let expected = request.last_log_id().copied();
+            Ok(Err(TransferLeaderError::LogNotFlushed { expected, actual: None }))
+        })
     }
 
-    async fn propose(
+    fn propose(
         &self,
         caller: Caller,
         forwarded: ForwardedCommand,
-    ) -> Result<LeaderResponse<u64>, Rejection> {
-        self.admit(&caller).await?;
-        Ok(LeaderResponse::Done(forwarded.command.len() as u64))
+    ) -> BoxFuture<'_, Result<LeaderResponse<u64>, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller).await?;
+            Ok(LeaderResponse::Done(forwarded.command.len() as u64))
+        })
     }
 
-    async fn app_request(&self, caller: Caller, request: AppRequest) -> Result<AppResponse, Rejection> {
-        self.admit(&caller).await?;
-        Ok(AppResponse { bytes: Some(request.bytes) })
+    fn app_request(
+        &self,
+        caller: Caller,
+        request: AppRequest,
+    ) -> BoxFuture<'_, Result<AppResponse, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller).await?;
+            Ok(AppResponse { bytes: Some(request.bytes) })
+        })
     }
 
-    async fn read_index(&self, caller: Caller) -> Result<LeaderResponse<u64>, Rejection> {
-        self.admit(&caller).await?;
-        Ok(LeaderResponse::NotLeader { leader: Some(3) })
+    fn read_index(&self, caller: Caller) -> BoxFuture<'_, Result<LeaderResponse<u64>, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller).await?;
+            Ok(LeaderResponse::NotLeader { leader: Some(3) })
+        })
     }
 
-    async fn change_members(
+    fn change_members(
         &self,
         caller: Caller,
         change: MemberChange,
-    ) -> Result<MemberChangeResponse, Rejection> {
-        self.admit(&caller).await?;
-        Ok(MemberChangeResponse::Unavailable(format!("{change:?}")))
+    ) -> BoxFuture<'_, Result<MemberChangeResponse, Rejection>> {
+        Box::pin(async move {
+            self.admit(&caller).await?;
+            Ok(MemberChangeResponse::Unavailable(format!("{change:?}")))
+        })
     }
 }
 

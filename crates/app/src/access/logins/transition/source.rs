@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::policy::call::SecretIdSelector;
 use hyperion_vault_core::service_token::Accessor;
@@ -63,27 +63,33 @@ impl From<SourceError> for AppError {
 }
 
 /// Implementations verify TLS, follow no redirects, and limit time, response size and concurrency.
-#[async_trait]
 pub trait MigrationSource: Send + Sync + 'static {
     /// Returns the remaining lifetime of the transition's token, or `None` if it never expires.
-    async fn token_ttl(&self, server: &SourceServer) -> Result<Option<Seconds>, SourceError>;
+    fn token_ttl<'a>(
+        &'a self,
+        server: &'a SourceServer,
+    ) -> BoxFuture<'a, Result<Option<Seconds>, SourceError>>;
 
-    async fn accessors(&self, server: &SourceServer, role: &str) -> Result<Vec<String>, SourceError>;
+    fn accessors<'a>(
+        &'a self,
+        server: &'a SourceServer,
+        role: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<String>, SourceError>>;
 
     /// Spends no use of the secret ID.
-    async fn secret_id(
-        &self,
-        server: &SourceServer,
-        role: &str,
-        selector: SecretIdSelector<'_>,
-    ) -> Result<Option<SourceSecretId>, SourceError>;
+    fn secret_id<'a>(
+        &'a self,
+        server: &'a SourceServer,
+        role: &'a str,
+        selector: SecretIdSelector<'a>,
+    ) -> BoxFuture<'a, Result<Option<SourceSecretId>, SourceError>>;
 
     /// Revokes the token that the source issues, and fails if it cannot. A secret ID must have been looked up first.
-    async fn log_in(
-        &self,
-        server: &SourceServer,
-        login: SourceLogin<'_>,
-    ) -> Result<SourceAnswer, SourceError>;
+    fn log_in<'a>(
+        &'a self,
+        server: &'a SourceServer,
+        login: SourceLogin<'a>,
+    ) -> BoxFuture<'a, Result<SourceAnswer, SourceError>>;
 }
 
 /// Parses an accessor in this vault's form, or in the source's, which is a UUID.

@@ -45,58 +45,72 @@ fn account(host: &dyn Host, name: &str) -> Result<Option<MethodData>, AuthError>
     host.setting(&auth_name(&format!("users/{name}")))
 }
 
-#[async_trait]
 impl Method for Directory {
     fn declaration(&self) -> &'static Declaration {
         &DECLARATION
     }
 
-    async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError> {
-        let data = GuardedBytes::new(required(request.fields.text("password")?, "password")?.into_bytes());
-        if request.route.pattern != "config" {
-            return request.change(|_| Ok(MethodData { data: data.clone() })).await;
-        }
-        let token = token_fields::read(request.fields)?.apply(Default::default())?;
-        let role = MethodRole {
-            token,
-            summary: "directory".to_owned(),
-            is_for_people: true,
-            has_groups: true,
-            data,
-        };
-        request.change(|_| Ok(role.clone())).await
-    }
-
-    async fn verify(&self, host: &dyn Host, credential: Credential<'_>) -> Result<Verified, AuthError> {
-        let Credential::Password { name, password } = credential else { return Err(AuthError::undeclared()) };
-        // An empty password is an anonymous bind.
-        let found = account(host, name)?
-            .filter(|found| password.is_empty() || found.data.as_bytes() == password.as_bytes());
-        found.ok_or(AuthError::WrongCredentials("wrong"))?;
-        let role = auth_name("config");
-        Ok(Verified {
-            token: host.setting::<MethodRole>(&role)?.unwrap().token,
-            role,
-            alias: Alias { name: name.to_owned(), is_person: true, ..Alias::default() },
-            subject: name.to_owned(),
-            metadata: vec![
-                ("username".to_owned(), name.to_owned()),
-                ("role".to_owned(), "claimed".to_owned()),
-            ],
-            groups: Some(vec!["staff".to_owned(), "Ärzte".to_owned()]),
-            ..Verified::default()
+    fn manage<'a>(&'a self, request: &'a mut Request<'_>) -> BoxFuture<'a, Result<Response, AuthError>> {
+        Box::pin(async move {
+            let data =
+                GuardedBytes::new(required(request.fields.text("password")?, "password")?.into_bytes());
+            if request.route.pattern != "config" {
+                return request.change(|_| Ok(MethodData { data: data.clone() })).await;
+            }
+            let token = token_fields::read(request.fields)?.apply(Default::default())?;
+            let role = MethodRole {
+                token,
+                summary: "directory".to_owned(),
+                is_for_people: true,
+                has_groups: true,
+                data,
+            };
+            request.change(|_| Ok(role.clone())).await
         })
     }
 
-    async fn check_renewal(
-        &self,
-        host: &dyn Host,
-        _: &ClusterSetting,
-        grant: &TokenGrant,
-        _: &PresentedCertificates,
-    ) -> Result<(), AuthError> {
-        let found = account(host, grant.metadata.get("username").unwrap())?;
-        found.map(drop).ok_or_else(|| AuthError::not_admitted("account removed", "the account was removed"))
+    fn verify<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        credential: Credential<'a>,
+    ) -> BoxFuture<'a, Result<Verified, AuthError>> {
+        Box::pin(async move {
+            let Credential::Password { name, password } = credential else {
+                return Err(AuthError::undeclared());
+            };
+            // An empty password is an anonymous bind.
+            let found = account(host, name)?
+                .filter(|found| password.is_empty() || found.data.as_bytes() == password.as_bytes());
+            found.ok_or(AuthError::WrongCredentials("wrong"))?;
+            let role = auth_name("config");
+            Ok(Verified {
+                token: host.setting::<MethodRole>(&role)?.unwrap().token,
+                role,
+                alias: Alias { name: name.to_owned(), is_person: true, ..Alias::default() },
+                subject: name.to_owned(),
+                metadata: vec![
+                    ("username".to_owned(), name.to_owned()),
+                    ("role".to_owned(), "claimed".to_owned()),
+                ],
+                groups: Some(vec!["staff".to_owned(), "Ärzte".to_owned()]),
+                ..Verified::default()
+            })
+        })
+    }
+
+    fn check_renewal<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        _: &'a ClusterSetting,
+        grant: &'a TokenGrant,
+        _: &'a PresentedCertificates,
+    ) -> BoxFuture<'a, Result<(), AuthError>> {
+        Box::pin(async move {
+            let found = account(host, grant.metadata.get("username").unwrap())?;
+            found
+                .map(drop)
+                .ok_or_else(|| AuthError::not_admitted("account removed", "the account was removed"))
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::{ClusterStatus, Consensus, MemberChange, Membership, MembershipError, Peers};
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject};
@@ -36,7 +36,6 @@ struct Host {
     evidence: Mutex<Evidence>,
 }
 
-#[async_trait]
 impl Peers for Host {
     fn own_id(&self) -> u64 {
         self.id
@@ -46,12 +45,11 @@ impl Peers for Host {
         (1..=self.members).filter(|id| *id != self.id).collect()
     }
 
-    async fn request(&self, _: u64, _: Vec<u8>, _: Duration) -> Result<Vec<u8>, String> {
-        Err("no response".to_owned())
+    fn request(&self, _: u64, _: Vec<u8>, _: Duration) -> BoxFuture<'_, Result<Vec<u8>, String>> {
+        Box::pin(async { Err("no response".to_owned()) })
     }
 }
 
-#[async_trait]
 impl Membership for Host {
     fn status(&self) -> ClusterStatus {
         let mut status = MixedCluster.status();
@@ -59,12 +57,11 @@ impl Membership for Host {
         status
     }
 
-    async fn change(&self, _: MemberChange) -> Result<(), MembershipError> {
-        Err(MembershipError::NoLeader)
+    fn change(&self, _: MemberChange) -> BoxFuture<'_, Result<(), MembershipError>> {
+        Box::pin(async { Err(MembershipError::NoLeader) })
     }
 }
 
-#[async_trait]
 impl Source for Host {
     fn name(&self) -> &'static str {
         "work"
@@ -74,15 +71,21 @@ impl Source for Host {
         self.scope
     }
 
-    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
-        let subject = Subject::Job("a".to_owned());
-        match *self.evidence.lock() {
-            Evidence::Failed => findings.add(Problem::new(Code::JobFailing, subject, now, CAUSE, "")),
-            Evidence::NotTried => findings.unchecked(|_| true),
-            Evidence::Unreadable => findings.failed(subject, now, "unreadable"),
-            Evidence::Worked => {}
-        }
-        Ok(())
+    fn check<'a>(
+        &'a self,
+        now: Timestamp,
+        findings: &'a mut Findings,
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(async move {
+            let subject = Subject::Job("a".to_owned());
+            match *self.evidence.lock() {
+                Evidence::Failed => findings.add(Problem::new(Code::JobFailing, subject, now, CAUSE, "")),
+                Evidence::NotTried => findings.unchecked(|_| true),
+                Evidence::Unreadable => findings.failed(subject, now, "unreadable"),
+                Evidence::Worked => {}
+            }
+            Ok(())
+        })
     }
 }
 
