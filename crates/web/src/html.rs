@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use askama::Template;
 use askama::filters::Escaper;
+use askama::{FastWritable, NO_VALUES, Template};
 use zeroize::Zeroizing;
 
 use crate::escape;
@@ -46,22 +46,27 @@ impl Html {
 #[error("failed to render template: {0}")]
 pub struct RenderError(#[from] askama::Error);
 
-pub(crate) fn html(template: &impl Template) -> Result<Html, RenderError> {
-    render_presized(|to| template.render_into(to))
+/// Any template. It escapes its own values, so another template may write its output as it is.
+pub(crate) trait Markup: fmt::Display + FastWritable {}
+
+impl<T: Template> Markup for T {}
+
+pub(crate) fn html(template: &dyn Markup) -> Result<Html, RenderError> {
+    render_presized(&|to| template.write_into(to, NO_VALUES))
 }
 
 /// Renders a fragment preceded by a `<title>`, which htmx applies to the document.
-pub(crate) fn render_with_title(title: &str, part: &impl Template) -> Result<Html, RenderError> {
-    render_presized(|to| {
+pub(crate) fn render_with_title(title: &str, part: &dyn Markup) -> Result<Html, RenderError> {
+    render_presized(&|to| {
         to.write_str("<title>")?;
         escape::Html.write_escaped_str(&mut *to, title)?;
         to.write_str(" · hyperion-vault</title>")?;
-        part.render_into(to)
+        part.write_into(to, NO_VALUES)
     })
 }
 
 /// Renders twice, first to measure the length. Growing the buffer would leave plaintext in freed memory.
-fn render_presized(write: impl Fn(&mut dyn fmt::Write) -> askama::Result<()>) -> Result<Html, RenderError> {
+fn render_presized(write: &dyn Fn(&mut dyn fmt::Write) -> askama::Result<()>) -> Result<Html, RenderError> {
     let mut length = Length(0);
     write(&mut LineJoiner::new(&mut length))?;
     let mut text = FixedBuffer(Zeroizing::new(String::with_capacity(length.0)));

@@ -37,7 +37,7 @@ pub(crate) fn render_mode(headers: &HeaderMap) -> RenderMode {
     if headers.contains_key("hx-request") { RenderMode::Fragment } else { RenderMode::Page }
 }
 
-pub(crate) fn render_view(status: StatusCode, view: &impl View, render_mode: RenderMode) -> HandlerResult {
+pub(crate) fn render_view(status: StatusCode, view: &dyn View, render_mode: RenderMode) -> HandlerResult {
     let html = view.render(render_mode)?;
     let mut response = with_ui_headers(respond::secret_bytes(status, HTML, html.into_bytes()));
     if view.reveals() && render_mode == RenderMode::Page {

@@ -19,6 +19,7 @@ mod frame;
 mod health;
 mod invitation;
 mod key_panel;
+mod parts;
 pub(crate) mod periods;
 mod relocate;
 mod role;

@@ -6,7 +6,7 @@ use askama::Template;
 use hyperion_vault_core::policy::ACTIONS;
 
 use super::frame::{self, Framed, Section};
-use super::{Frame, Link, Panel, Table};
+use super::{Frame, Link, Panel, Table, parts};
 use crate::filters;
 use crate::html::{Html, RenderError, RenderMode, View};
 
@@ -14,7 +14,7 @@ use crate::html::{Html, RenderError, RenderMode, View};
 ///
 /// Posts `revoke=<token name or accessor>` to the same URL.
 #[derive(Template)]
-#[template(path = "access.html", blocks = ["part"])]
+#[template(path = "access.html")]
 pub struct Access {
     pub frame: Frame,
     pub check: AccessCheck,
@@ -118,6 +118,6 @@ impl Framed for Access {
 
 impl View for Access {
     fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), render_mode)
+        frame::render(self, &self.frame, render_mode)
     }
 }

@@ -6,13 +6,13 @@ use std::borrow::Cow;
 use askama::Template;
 
 use super::frame::{self, Framed, Section};
-use super::{Alert, Field, Frame, NewKey, Plaintext};
+use super::{Alert, Field, Frame, NewKey, Plaintext, parts};
 use crate::filters;
 use crate::html::{Html, RenderError, RenderMode, View};
 
 /// Every form posts to `address`, with the name of its button.
 #[derive(Template)]
-#[template(path = "admin.html", blocks = ["part"])]
+#[template(path = "admin.html")]
 pub struct AdminPage {
     pub frame: Frame,
     pub parent: Link,
@@ -230,13 +230,6 @@ impl Input {
     }
 }
 
-impl Table {
-    /// The heading that a narrow screen shows in front of a cell.
-    pub(super) fn column(&self, index: &usize) -> &'static str {
-        self.columns.get(*index).copied().unwrap_or_default()
-    }
-}
-
 impl AdminPage {
     /// Only the first form has a filled button.
     fn is_first_form(&self, form: &InputForm) -> bool {
@@ -272,6 +265,6 @@ impl Framed for AdminPage {
 
 impl View for AdminPage {
     fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), render_mode)
+        frame::render(self, &self.frame, render_mode)
     }
 }

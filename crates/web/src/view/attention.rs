@@ -7,15 +7,13 @@ use hyperion_vault_app::problem::{Code, Problem, Severity, Subject};
 use hyperion_vault_app_operations::problems::Silence;
 use hyperion_vault_core::time::Timestamp;
 
-use super::Frame;
 use super::frame::{self, Framed, Section};
+use super::{Frame, parts};
 use crate::html::{self, Html, RenderError, RenderMode, View};
+use crate::mount;
 use crate::response::secret_url;
-use crate::{filters, mount};
 
 /// `GET /ui/attention`, polled by the Health page every 30 seconds. Polling does not extend the session.
-#[derive(Template)]
-#[template(path = "attention.html")]
 pub struct Attention {
     pub frame: Frame,
     pub findings: Findings,
@@ -23,7 +21,7 @@ pub struct Attention {
 
 /// `GET /ui/health` for a user who has only the monitoring permission.
 #[derive(Template)]
-#[template(path = "problems.html", blocks = ["part"])]
+#[template(path = "problems.html")]
 pub struct ProblemsPage {
     pub frame: Frame,
     pub findings: Findings,
@@ -140,7 +138,7 @@ impl From<Silence> for SilenceRow {
 
 impl View for Attention {
     fn render(&self, _: RenderMode) -> Result<Html, RenderError> {
-        html::html(self)
+        html::html(&parts::attention(&self.frame, &self.findings).0)
     }
 }
 
@@ -154,6 +152,6 @@ impl Framed for ProblemsPage {
 
 impl View for ProblemsPage {
     fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), render_mode)
+        frame::render(self, &self.frame, render_mode)
     }
 }

@@ -14,7 +14,7 @@ use crate::{display, filters};
 /// `GET /ui/audit`, with the fields of [`AuditFilter`] and `before` as query parameters. `GET /ui/audit.jsonl` accepts
 /// the same parameters and returns a download.
 #[derive(Template)]
-#[template(path = "audit.html", blocks = ["part"])]
+#[template(path = "audit.html")]
 pub struct Audit {
     pub frame: Frame,
     pub integrity: Integrity,
@@ -215,7 +215,7 @@ impl Framed for Audit {
 
 impl View for Audit {
     fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), render_mode)
+        frame::render(self, &self.frame, render_mode)
     }
 }
 

@@ -7,7 +7,7 @@ use hyperion_vault_core::time::Timestamp;
 
 use super::audit::query_string;
 use super::frame::{self, Framed, Section};
-use super::{Draft, Editor, Field, Frame, Intent, KeyPanel, Link, Place};
+use super::{Draft, Editor, Field, Frame, Intent, KeyPanel, Link, Place, parts};
 use crate::html::{Html, RenderError, RenderMode, View};
 use crate::listing::{LIST_SECRETS_MAX, join, relative_name};
 use crate::response::secret_url;
@@ -18,7 +18,7 @@ use crate::{display, filters};
 /// The editor posts its [`Draft`]s to a URL with sides. The buttons `open`, `close`, `drop` and `details` have a [`Place`] as
 /// their value, and `stage`, `generate` and `overwrite` a draft. `rename` takes the fields `panel` and `new_name`. Only `save` writes.
 #[derive(Template)]
-#[template(path = "compare.html", blocks = ["part"])]
+#[template(path = "compare.html")]
 pub struct Compare {
     pub frame: Frame,
     /// The folder whose environments are compared, or empty.
@@ -451,7 +451,7 @@ impl Framed for Compare {
 
 impl View for Compare {
     fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), render_mode)
+        frame::render(self, &self.frame, render_mode)
     }
 
     /// A reload would lose what the user is typing.

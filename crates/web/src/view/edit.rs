@@ -27,7 +27,7 @@ use crate::{display, filters};
 /// `remove=<index>`, `preview`, `take`, `generate`, `use` and `leave`. A label is `value`, `username`, `password` or the
 /// zero-based index of a pair.
 #[derive(Template)]
-#[template(path = "edit.html", blocks = ["part"])]
+#[template(path = "edit.html")]
 pub struct Edit {
     pub frame: Frame,
     /// `None` for a new secret.
@@ -308,6 +308,6 @@ impl Framed for Edit {
 
 impl View for Edit {
     fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), render_mode)
+        frame::render(self, &self.frame, render_mode)
     }
 }

@@ -5,13 +5,13 @@ use std::borrow::Cow;
 use askama::Template;
 
 use super::frame::{self, Framed, Section};
-use super::{DisplayValue, Frame, Link, Plaintext, Row};
+use super::{DisplayValue, Frame, Link, Plaintext, Row, parts};
 use crate::filters;
 use crate::html::{Html, RenderError, RenderMode, View};
 
 /// Every form posts to `address`.
 #[derive(Template)]
-#[template(path = "engine.html", blocks = ["part"])]
+#[template(path = "engine.html")]
 pub struct EnginePage {
     pub frame: Frame,
     pub crumbs: Vec<Link>,
@@ -96,13 +96,6 @@ pub struct Grid {
     pub links: Vec<Link>,
 }
 
-impl Grid {
-    /// The heading that a narrow screen shows in front of a cell.
-    fn column(&self, index: &usize) -> &str {
-        self.columns.get(*index).map_or("", String::as_str)
-    }
-}
-
 pub struct RouteForm {
     /// Empty if a tab or the title of the page names the form.
     pub heading: String,
@@ -142,7 +135,7 @@ pub enum ControlKind {
 }
 
 impl Control {
-    fn has(&self, value: &str) -> bool {
+    pub(super) fn has(&self, value: &str) -> bool {
         self.value.as_input() == value
     }
 }
@@ -167,7 +160,7 @@ impl Framed for EnginePage {
 
 impl View for EnginePage {
     fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), render_mode)
+        frame::render(self, &self.frame, render_mode)
     }
 
     fn reveals(&self) -> bool {

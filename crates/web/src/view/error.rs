@@ -12,7 +12,7 @@ use crate::html::{self, Html, RenderError, RenderMode, View};
 
 /// An error page within the signed-in layout.
 #[derive(Template)]
-#[template(path = "error.html", blocks = ["part"])]
+#[template(path = "error.html")]
 pub struct ErrorPage {
     pub frame: Frame,
     pub kind: ErrorKind,
@@ -113,7 +113,7 @@ impl Framed for ErrorPage {
 
 impl View for ErrorPage {
     fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), render_mode)
+        frame::render(self, &self.frame, render_mode)
     }
 }
 

@@ -13,7 +13,7 @@ use crate::{display, filters};
 /// `GET /ui/move-folder/<folder>/` and `GET /ui/delete-folder/<folder>/`. Posts `seen`, and `to` for a move, to the same
 /// URL.
 #[derive(Template)]
-#[template(path = "folder.html", blocks = ["part"])]
+#[template(path = "folder.html")]
 pub struct FolderChange {
     pub frame: Frame,
     /// Has no trailing slash.
@@ -70,6 +70,6 @@ impl Framed for FolderChange {
 
 impl View for FolderChange {
     fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), render_mode)
+        frame::render(self, &self.frame, render_mode)
     }
 }

@@ -3,11 +3,12 @@
 use std::borrow::Cow;
 
 use askama::Template;
+use askama::filters::Safe;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
-use crate::html::{self, Html, RenderError, RenderMode};
-use crate::{display, mount};
+use crate::html::{self, Html, Markup, RenderError, RenderMode};
+use crate::{display, filters, mount};
 
 /// Per-request data for the shared layout.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -105,7 +106,7 @@ pub(crate) struct Entry {
     pub(crate) attention: u64,
 }
 
-/// A view rendered inside the shared layout.
+/// A view whose template is the content of the shared layout.
 pub(crate) trait Framed {
     const SECTION: Section;
     /// Whether the page updates as the user types in the search field.
@@ -200,14 +201,36 @@ impl Frame {
     }
 }
 
+/// The shared layout around a view. Pages do not extend its template, because each would compile it again.
+#[derive(Template)]
+#[template(path = "frame.html", blocks = ["part"])]
+struct Page<'a> {
+    frame: &'a Frame,
+    title: &'a str,
+    section: Section,
+    follows_search: bool,
+    query: &'a str,
+    folder: &'a str,
+    content: Safe<&'a dyn Markup>,
+}
+
 /// Renders the full page, or its title and content fragment.
-pub(crate) fn render<S: Template + Framed>(
-    view: &S,
-    part: impl Template,
+pub(crate) fn render<V: Template + Framed>(
+    view: &V,
+    frame: &Frame,
     render_mode: RenderMode,
 ) -> Result<Html, RenderError> {
+    let page = Page {
+        frame,
+        title: &view.title(),
+        section: view.section(),
+        follows_search: V::FOLLOWS_SEARCH,
+        query: view.query(),
+        folder: view.folder(),
+        content: Safe(view),
+    };
     match render_mode {
-        RenderMode::Page => html::html(view),
-        RenderMode::Fragment => html::render_with_title(&view.title(), &part),
+        RenderMode::Page => html::html(&page),
+        RenderMode::Fragment => html::render_with_title(page.title, &page.as_part()),
     }
 }

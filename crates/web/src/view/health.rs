@@ -6,7 +6,7 @@ use askama::Template;
 use hyperion_vault_core::time::Timestamp;
 
 use super::frame::{self, Framed, Section};
-use super::{Field, Findings, Frame};
+use super::{Field, Findings, Frame, parts};
 use crate::filters;
 use crate::html::{Html, RenderError, RenderMode, View};
 
@@ -16,7 +16,7 @@ use crate::html::{Html, RenderError, RenderMode, View};
 /// `resume`, or `add_node` with `id` and `address` to the same URL. Posting to `/ui/backup` downloads a
 /// backup. A problem's form posts `silence=<seconds>` or `accept` with `code`, or `unsilence=<code>`, and its `subject`.
 #[derive(Template)]
-#[template(path = "health.html", blocks = ["part"])]
+#[template(path = "health.html")]
 pub struct Health {
     pub frame: Frame,
     /// Why the last action failed.
@@ -145,6 +145,6 @@ impl Framed for Health {
 
 impl View for Health {
     fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), render_mode)
+        frame::render(self, &self.frame, render_mode)
     }
 }

@@ -12,7 +12,7 @@ use crate::{display, filters};
 
 /// `GET /ui/move/<name>` and `GET /ui/copy/<name>`. Posts `to` to the same URL.
 #[derive(Template)]
-#[template(path = "relocate.html", blocks = ["part"])]
+#[template(path = "relocate.html")]
 pub struct Relocate {
     pub frame: Frame,
     pub name: String,
@@ -59,6 +59,6 @@ impl Framed for Relocate {
 
 impl View for Relocate {
     fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), render_mode)
+        frame::render(self, &self.frame, render_mode)
     }
 }

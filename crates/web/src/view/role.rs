@@ -6,7 +6,7 @@ use askama::Template;
 use hyperion_vault_core::policy::DEFAULT_POLICY;
 
 use super::frame::{self, Framed, Section};
-use super::{Field, Frame, Link};
+use super::{Field, Frame, Link, parts};
 use crate::filters;
 use crate::html::{Html, RenderError, RenderMode, View};
 
@@ -15,7 +15,7 @@ use crate::html::{Html, RenderError, RenderMode, View};
 /// Posts `name`, `description`, and either `policy` or one `action` and `path` per rule, to the same URL. The buttons
 /// are `save`, `add`, `remove=<rule index>` and `delete`.
 #[derive(Template)]
-#[template(path = "role.html", blocks = ["part"])]
+#[template(path = "role.html")]
 pub struct Role {
     pub frame: Frame,
     /// The stored name, or `None` when creating a role or policy.
@@ -104,6 +104,6 @@ impl Framed for Role {
 
 impl View for Role {
     fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), render_mode)
+        frame::render(self, &self.frame, render_mode)
     }
 }

@@ -12,7 +12,7 @@ use hyperion_vault_core::vendor_expiry::parse_date;
 use super::frame::{self, Framed, Section};
 use super::timeline::Timeline;
 use super::tree::{self, Crumb};
-use super::{Change, Content, Difference, Frame, Lazy, Rotation, ValueFormat};
+use super::{Change, Content, Difference, Frame, Lazy, Rotation, ValueFormat, parts};
 use crate::html::{self, Html, RenderError, RenderMode, View};
 use crate::{display, filters};
 
@@ -27,7 +27,7 @@ use crate::{display, filters};
 /// - `key=<key>` limits a rollback to one key of a map.
 /// - `do=download` downloads the secret, and `do=delete` deletes it recoverably.
 #[derive(Template)]
-#[template(path = "secret.html", blocks = ["part"])]
+#[template(path = "secret.html")]
 pub struct Secret {
     pub frame: Frame,
     pub name: String,
@@ -307,7 +307,7 @@ impl Framed for Secret {
 
 impl View for Secret {
     fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), render_mode)
+        frame::render(self, &self.frame, render_mode)
     }
 
     fn reveals(&self) -> bool {

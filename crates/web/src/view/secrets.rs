@@ -7,7 +7,7 @@ use hyperion_vault_core::time::Timestamp;
 
 use super::frame::{self, Framed, Section};
 use super::tree::{self, Branch, Crumb, TreeRow};
-use super::{Content, Frame, Lazy};
+use super::{Content, Frame, Lazy, parts};
 use crate::html::{self, Html, RenderError, RenderMode, View};
 use crate::{display, filters};
 
@@ -17,7 +17,7 @@ use crate::{display, filters};
 /// request accepts only `text/plain`. `do=download` exports the folder as `.env`, and `undelete=<id>` restores a
 /// secret.
 #[derive(Template)]
-#[template(path = "secrets.html", blocks = ["part"])]
+#[template(path = "secrets.html")]
 pub struct Secrets {
     pub frame: Frame,
     pub scope: ListScope,
@@ -158,7 +158,7 @@ pub struct RecentlyUsed {
 }
 
 impl SecretRow {
-    fn icon(&self) -> &'static str {
+    pub(super) fn icon(&self) -> &'static str {
         match (&self.rotation, self.value_format) {
             (Rotation::Next { .. } | Rotation::Failing { .. }, _) => "turn",
             (_, ValueFormat::One) => "key",
@@ -167,7 +167,7 @@ impl SecretRow {
         }
     }
 
-    fn kind(&self) -> &'static str {
+    pub(super) fn kind(&self) -> &'static str {
         match (&self.rotation, self.value_format) {
             (Rotation::Next { .. } | Rotation::Failing { .. }, _) => "rotates automatically",
             (_, ValueFormat::One) => "single value",
@@ -177,17 +177,17 @@ impl SecretRow {
     }
 
     /// Returns the secret's parent path relative to `folder`.
-    fn path_below(&self, folder: &str) -> &str {
+    pub(super) fn path_below(&self, folder: &str) -> &str {
         let path = display::folder_and_name(&self.name).0;
         path.strip_prefix(folder)
             .map_or(path, |relative_name| relative_name.strip_prefix('/').unwrap_or(relative_name))
     }
 
-    fn base_name(&self) -> &str {
+    pub(super) fn base_name(&self) -> &str {
         display::folder_and_name(&self.name).1
     }
 
-    fn author(&self) -> &str {
+    pub(super) fn author(&self) -> &str {
         display::actor(&self.changed_by)
     }
 }
@@ -313,7 +313,7 @@ impl Framed for Secrets {
 
 impl View for Secrets {
     fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), render_mode)
+        frame::render(self, &self.frame, render_mode)
     }
 
     fn reveals(&self) -> bool {

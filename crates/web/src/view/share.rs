@@ -7,7 +7,7 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 
 use super::frame::{self, Framed, Section};
 use super::periods::{self, Period};
-use super::{Content, Field, Frame, Plaintext};
+use super::{Content, Field, Frame, Plaintext, parts};
 use crate::filters;
 use crate::html::{self, Html, RenderError, RenderMode, View};
 
@@ -15,7 +15,7 @@ use crate::html::{self, Html, RenderError, RenderMode, View};
 ///
 /// Posts `secret` or `text`, and `life` in seconds, to the same URL. The response displays the link.
 #[derive(Template)]
-#[template(path = "share.html", blocks = ["part"])]
+#[template(path = "share.html")]
 pub struct Share {
     pub frame: Frame,
     /// The server's host name.
@@ -67,7 +67,7 @@ impl Framed for Share {
 
 impl View for Share {
     fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), render_mode)
+        frame::render(self, &self.frame, render_mode)
     }
 }
 

@@ -15,7 +15,7 @@ use crate::{display, filters};
 ///
 /// Posts `seen`, `password` and the [`TargetFields`] to the same URL, with the button `test`, `save` or `remove`.
 #[derive(Template)]
-#[template(path = "target.html", blocks = ["part"])]
+#[template(path = "target.html")]
 pub struct Target {
     pub frame: Frame,
     pub name: String,
@@ -76,6 +76,6 @@ impl Framed for Target {
 
 impl View for Target {
     fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), render_mode)
+        frame::render(self, &self.frame, render_mode)
     }
 }

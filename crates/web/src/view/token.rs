@@ -7,14 +7,14 @@ use hyperion_vault_core::time::Seconds;
 
 use super::frame::{self, Framed, Section};
 use super::periods::{self, Period};
-use super::{Field, Frame, Input, Plaintext};
+use super::{Field, Frame, Input, Plaintext, parts};
 use crate::filters;
 use crate::html::{Html, RenderError, RenderMode, View};
 
 /// `GET /ui/new-token`. Posts `name`, each `role` and `policy`, `life` (seconds, 0 for no expiry) and `from` (addresses separated by
 /// commas or spaces) to the same URL. The response displays the token.
 #[derive(Template)]
-#[template(path = "token.html", blocks = ["part"])]
+#[template(path = "token.html")]
 pub struct IssueToken {
     pub frame: Frame,
     pub problem: Option<String>,
@@ -48,6 +48,6 @@ impl Framed for IssueToken {
 
 impl View for IssueToken {
     fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), render_mode)
+        frame::render(self, &self.frame, render_mode)
     }
 }

@@ -1,14 +1,12 @@
 //! Masked and revealed secret values.
 
-use askama::Template;
 use base64::display::Base64Display;
 use base64::engine::GeneralPurpose;
 use base64::engine::general_purpose::STANDARD;
 use zeroize::Zeroizing;
 
-use super::Frame;
+use super::{Frame, parts};
 use crate::escape::printable_text;
-use crate::filters;
 use crate::html::{self, Html, RenderError, RenderMode, View};
 
 /// A secret value for display. It is zeroized on drop and cannot be formatted for logging.
@@ -82,8 +80,6 @@ impl Content {
 }
 
 /// The fragment returned to htmx for `reveal` and `hide`.
-#[derive(Template)]
-#[template(path = "value.html")]
 pub struct ValueFragment {
     pub frame: Frame,
     pub content: Content,
@@ -91,7 +87,7 @@ pub struct ValueFragment {
 
 impl View for ValueFragment {
     fn render(&self, _: RenderMode) -> Result<Html, RenderError> {
-        html::html(self)
+        html::html(&parts::value(&self.frame, &self.content).0)
     }
 
     fn reveals(&self) -> bool {
