@@ -60,13 +60,13 @@ mod ber;
 #[path = "../../crates/sql/src/postgres/certificate.rs"]
 #[allow(dead_code)]
 mod certificate;
-#[path = "../../crates/cli/src/prompt/entry.rs"]
+#[path = "../../crates/commands/src/prompt/entry.rs"]
 mod entry;
 #[path = "../../crates/compat/src/mfa/passcodes.rs"]
 mod passcodes;
 #[path = "../../crates/http/src/proxy_protocol/header.rs"]
 mod proxy_header;
-#[path = "../../crates/cli/src/node/init/settings_file.rs"]
+#[path = "../../crates/node-commands/src/init/settings_file.rs"]
 mod settings_file;
 #[path = "../../crates/compat/src/form.rs"]
 mod vault_form;

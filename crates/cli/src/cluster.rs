@@ -1,11 +1,10 @@
 //! `hyperion-vault cluster`: membership changes and offline recovery.
 
-mod rewind_time;
-
 use clap::{Args, Subcommand};
+use hyperion_vault_commands::cluster::rewind_time;
+use hyperion_vault_commands::members;
 
-use crate::members;
-use crate::node::{check, recover, recover_admin, salvage};
+use crate::node::{check, recover, recover_admin, salvage, write_join_file};
 
 /// Manage cluster membership and recovery
 #[derive(Args)]
@@ -33,7 +32,7 @@ enum ClusterCommand {
 pub(crate) fn run(args: &ClusterArgs) -> anyhow::Result<()> {
     match &args.command {
         ClusterCommand::Status(args) => members::status(args),
-        ClusterCommand::Add(args) => members::add(args),
+        ClusterCommand::Add(args) => members::add(args, write_join_file),
         ClusterCommand::Promote(args) => members::promote(args),
         ClusterCommand::Remove(args) => members::remove(args),
         ClusterCommand::StepDown(args) => members::step_down(args),

@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use clap::{Args, Command};
 use clap_complete::Shell;
-
-use crate::output::ignore_broken_pipe;
+use hyperion_vault_commands::output::ignore_broken_pipe;
 
 /// The generated bash script sets and tests different state names if the program name contains `-` (clap-rs/clap#6421).
 const STATE_SET: &str = "hyperion__vault";

@@ -1,58 +1,26 @@
-//! The `hyperion-vault` command-line interface.
+//! The `hyperion-vault` executable: parses the command line and runs a command of `commands` or `node-commands`.
+//!
+//! `audit`, `backup`, `cluster` and `kms` have subcommands from both crates, so they are put together here.
 
-mod admin;
 mod audit;
 mod backup;
-mod backup_file;
-mod bulk;
-mod change_waiter;
 mod cluster;
-mod collection;
-mod compose;
-mod confirm;
-mod credential;
-mod duration;
-mod editor;
-mod failure;
-mod field;
 mod flags;
 mod generate;
-mod grants;
 mod help;
-mod http_status;
-mod input;
 mod kms;
-mod lockout;
-mod login;
-mod logout;
-mod members;
-mod migrate;
 #[cfg_attr(not(feature = "server"), path = "node_absent.rs")]
 mod node;
-mod notify;
-mod output;
-mod progress;
-mod project;
-mod prompt;
-mod remote;
-mod restore;
-mod run;
-mod saved_token;
-mod secret;
-mod sources;
-mod status;
-mod token_renewer;
-mod usage;
-mod value_input;
 mod vault_arguments;
-mod vaults;
-mod watch;
-mod whoami;
 
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use hyperion_vault_commands::{
+    admin, compose, credential, failure, grants, lockout, login, logout, migrate, notify, project, remote,
+    restore, run, secret, status, token_renewer, usage, vaults, watch, whoami,
+};
 
 use crate::node::server;
 
@@ -176,7 +144,7 @@ fn run(remote: &remote::RootRemoteArgs, command: Command) -> anyhow::Result<Exit
         remote.expect_none()?;
     }
     match command {
-        Command::Server(args) => server::run(&args)?,
+        Command::Server(args) => server::run(&args, COMMIT)?,
         Command::Secret(args) => return secret::run(&args),
         Command::Role(args) => grants::run_role(&args)?,
         Command::Token(args) => grants::run_token(&args)?,
@@ -196,7 +164,7 @@ fn run(remote: &remote::RootRemoteArgs, command: Command) -> anyhow::Result<Exit
         Command::Backup(args) => backup::run(&args)?,
         Command::Restore(args) => restore::run(&args)?,
         Command::Migrate(args) => return migrate::run(&args),
-        Command::Audit(args) => return audit::run(args),
+        Command::Audit(args) => return audit::run(&args),
         Command::Usage(args) => usage::run(&args)?,
         Command::Lockout(args) => lockout::run(&args)?,
         Command::Notify(args) => notify::run(&args)?,

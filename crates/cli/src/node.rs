@@ -1,27 +1,9 @@
-//! The commands that need the server's code: they run a node, or use its files or its KMS. The client-only build replaces
-//! this module with `node_absent.rs`.
+//! What the full build adds to the client. The client-only build replaces this module with `node_absent.rs`.
 
-pub(crate) mod audit_verify;
-pub(crate) mod backup_recover;
-pub(crate) mod check;
-pub(crate) mod init;
-pub(crate) mod kms_check;
-pub(crate) mod recover;
-pub(crate) mod recover_admin;
-pub(crate) mod salvage;
-pub(crate) mod server;
-
-use std::path::{Path, PathBuf};
-
-pub(crate) use backup_recover::verify as verify_with_identity;
-use hyperion_vault_server::config::{
-    SettingError, Settings, Warning, read_secret_file, settings_table, state_file,
+pub(crate) use hyperion_vault_node_commands::{
+    audit_verify, backup_recover, check, kms_check, recover, recover_admin, report_error, salvage, server,
+    verify_with_identity, write_join_file,
 };
-use hyperion_vault_server::dev::DevVault;
-use hyperion_vault_telemetry::output::{flush_log, write_stderr};
-pub(crate) use init::join::write as write_join_file;
-
-use crate::input::environment;
 
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -29,51 +11,20 @@ pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Prints an error after the server's queued log lines. If nobody reads those, it gives up instead of blocking.
-pub(crate) fn report_error(message: &str) {
-    write_stderr(&format!("hyperion-vault: {message}"));
-    flush_log();
-}
-
-fn read_settings(dev: Option<&DevVault>) -> anyhow::Result<(Settings, Vec<Warning>)> {
-    let read = match dev {
-        Some(dev) => Settings::from_env(dev.vars.iter().cloned(), read_secret_file),
-        None => Settings::from_env(environment(), read_secret_file),
-    };
-    read.map_err(|errors| invalid_settings(&errors))
-}
-
-fn invalid_settings(errors: &[SettingError]) -> anyhow::Error {
-    let mut lines: Vec<_> = errors.iter().map(ToString::to_string).collect();
-    if environment().any(|(name, _)| name == "VAULT_DEV_ROOT_TOKEN_ID") {
-        lines.push("VAULT_DEV_ROOT_TOKEN_ID: applies only to the command `server --dev`".to_owned());
-    }
-    anyhow::anyhow!("invalid settings:\n  {}", lines.join("\n  "))
-}
-
-/// The state file in `data_dir`, honouring `VAULT_DB_PATH` as the server does.
-fn state_file_in(data_dir: &Path) -> PathBuf {
-    let db_path = environment()
-        .find(|(name, _)| name == settings_table::DB_PATH.name)
-        .map(|(_, path)| PathBuf::from(path));
-    state_file(data_dir, db_path.as_deref())
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
+    use hyperion_vault_commands::admin::engines::ENGINES;
     use hyperion_vault_core::ports::Entropy;
     use hyperion_vault_platform::OsEntropy;
-
-    use crate::admin::engines::ENGINES;
 
     #[test]
     fn client_knows_every_engine_of_the_server() {
         let engines = hyperion_vault_server::engines(&(Arc::new(OsEntropy) as Arc<dyn Entropy>));
         for engine in &engines {
             let declared = (engine.kind(), engine.description().1, engine.routes());
-            assert!(ENGINES.contains(&declared), "add {} to admin/engines.rs", engine.kind());
+            assert!(ENGINES.contains(&declared), "add {} to commands/src/admin/engines.rs", engine.kind());
         }
         assert_eq!(ENGINES.len(), engines.len());
     }

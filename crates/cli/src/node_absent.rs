@@ -7,8 +7,7 @@ use anyhow::bail;
 use clap::Args;
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::cluster::MemberAnswer;
-
-pub(crate) use crate::output::report_error;
+pub(crate) use hyperion_vault_commands::output::report_error;
 
 pub(crate) const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (client only)");
 const ADVICE: &str = "is not in the client-only build; use the full build of hyperion-vault, as on a node";
@@ -39,6 +38,14 @@ pub(crate) fn write_join_file(
     bail!("--join-file {ADVICE}")
 }
 
+pub(crate) mod server {
+    pub(crate) use super::IgnoredArgs as ServerArgs;
+
+    pub(crate) fn run(args: &ServerArgs, _commit: Option<&str>) -> anyhow::Result<()> {
+        super::refuse(args)
+    }
+}
+
 macro_rules! absent {
     ($($module:ident::$arguments:ident),*) => {
         $(pub(crate) mod $module {
@@ -54,6 +61,5 @@ absent!(
     kms_check::CheckArgs,
     recover::RecoverArgs,
     recover_admin::RecoverAdminArgs,
-    salvage::SalvageArgs,
-    server::ServerArgs
+    salvage::SalvageArgs
 );

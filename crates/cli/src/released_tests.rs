@@ -8,10 +8,10 @@ use std::process::ExitCode;
 
 use clap::{Arg, Command, CommandFactory, Parser};
 use hyperion_vault_api::client::ClientError;
+use hyperion_vault_commands::failure::{SpawnError, exit_code, with_hint};
 use serde::{Deserialize, Serialize};
 
 use super::Cli;
-use crate::failure::{SpawnError, exit_code, with_hint};
 
 /// Keyed by full command path.
 type Commands = BTreeMap<String, Arguments>;

@@ -6,7 +6,24 @@ use super::tree::{TextFile, Tree};
 
 /// Allowed dependencies. A crate may also depend on any crate that it reaches transitively.
 const ALLOWED: &[(&str, &[&str])] = &[
-    ("cli", &["server", "formats", "migrate", "admin"]),
+    ("cli", &["node-commands"]),
+    ("node-commands", &["commands", "server"]),
+    // It reaches none of the server's crates, so that it compiles beside them and the client-only build can use it.
+    (
+        "commands",
+        &[
+            "admin",
+            "aws-engine",
+            "backup-format",
+            "database-schema",
+            "formats",
+            "identity-tokens",
+            "migrate",
+            "pki",
+            "ssh",
+            "totp",
+        ],
+    ),
     ("admin", &["api", "auth-methods", "engine"]),
     ("migrate", &["platform", "admin"]),
     (
@@ -167,6 +184,7 @@ mod tests {
     #[test]
     fn rejects_disallowed_dependencies() {
         for (from, to) in [
+            ("commands", "app"),
             ("core", "crypto"),
             ("raft", "kms"),
             ("app", "app-governance"),

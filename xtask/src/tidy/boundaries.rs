@@ -28,6 +28,8 @@ const BOUNDARIES: &[Boundary] = &[
             "crates/native/",
             "crates/compat/",
             "crates/cli/",
+            "crates/commands/",
+            "crates/node-commands/",
             "crates/admin/",
             "crates/migrate/",
         ],

@@ -6,9 +6,11 @@ use super::finding::Finding;
 use super::tree::Tree;
 
 /// The crates of the client-only build that may perform I/O, other than `platform`.
-const CLIENT: [&str; 8] = ["admin", "api", "aws", "backup-format", "cli", "migrate", "outbound", "trust"];
-const NODE_COMMANDS: [&str; 2] = ["crates/cli/src/node.rs", "crates/cli/src/node/"];
-const UNAVAILABLE: [&[&str]; 11] = [
+const CLIENT: [&str; 9] =
+    ["admin", "api", "aws", "backup-format", "cli", "commands", "migrate", "outbound", "trust"];
+/// The module that the client-only build replaces.
+const FULL_BUILD_ONLY: &str = "crates/cli/src/node.rs";
+const UNAVAILABLE: [&[&str]; 12] = [
     &["std", "os"],
     &["tokio", "signal"],
     &["nix"],
@@ -18,6 +20,7 @@ const UNAVAILABLE: [&[&str]; 11] = [
     &["hyperion_vault_app_operations"],
     &["hyperion_vault_audit"],
     &["hyperion_vault_kms"],
+    &["hyperion_vault_node_commands"],
     &["hyperion_vault_server"],
     &["hyperion_vault_telemetry"],
 ];
@@ -25,9 +28,9 @@ const UNAVAILABLE: [&[&str]; 11] = [
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let files = tree.product().filter(|file| {
         CLIENT.iter().any(|name| file.path.starts_with(&format!("crates/{name}/")))
-            && !NODE_COMMANDS.iter().any(|prefix| file.path.starts_with(prefix))
+            && file.path != FULL_BUILD_ONLY
     });
-    let message = "not available to every client: use `platform`, or move the command to `cli/src/node`";
+    let message = "not available to every client: use `platform`, or move the command to `node-commands`";
     let findings = files.flat_map(|file| {
         let uses = file.named.iter().filter(|path| UNAVAILABLE.iter().any(|prefix| path.starts_with(prefix)));
         let lines: BTreeSet<_> = uses.map(|path| path.line).collect();
@@ -45,7 +48,7 @@ mod tests {
         for text in ["use std::os::unix::fs::MetadataExt;", "fn f() { hyperion_vault_server::engines() }"] {
             let count = |path| check(&Tree::from_files(&[(path, text)])).len();
             assert_eq!(
-                (count("crates/cli/src/run.rs"), count("crates/cli/src/node/check.rs")),
+                (count("crates/commands/src/run.rs"), count("crates/node-commands/src/check.rs")),
                 (1, 0),
                 "{text}"
             );

@@ -1,11 +1,11 @@
 //! The CLI reference, from the definitions of the commands.
 
 use clap::{Arg, Command, CommandFactory};
+use hyperion_vault_commands::failure::EXIT_CODES;
 
 use super::shared_rows::SharedRows;
 use super::{code_list, escaped, table};
 use crate::Cli;
-use crate::failure::EXIT_CODES;
 use crate::help::GROUPS;
 
 pub(super) fn page() -> Vec<String> {

@@ -1,10 +1,10 @@
 //! The reference of the secrets engines, from their route declarations.
 
+use hyperion_vault_commands::admin::engines::{ENGINES, default_mount};
 use hyperion_vault_engine::{Access, Field, FieldKind, Prominence, Route, Verb};
 
 use super::shared_rows::SharedRows;
 use super::{code_list, escaped, table};
-use crate::admin::engines::{ENGINES, default_mount};
 
 const INTRODUCTION: &str = "# Secrets engine reference
 

@@ -1,0 +1,222 @@
+//! `hyperion-vault access`: who has access, and why.
+
+mod gaps;
+pub(crate) mod kept;
+mod uses;
+
+use std::collections::BTreeMap;
+use std::process::ExitCode;
+
+use clap::builder::PossibleValuesParser;
+use clap::{Args, Subcommand};
+use hyperion_vault_api::access::{AccessFinding, SubjectInfo, SubjectListing};
+use hyperion_vault_api::client::{Client, ClientError};
+use hyperion_vault_core::policy::ACTIONS;
+
+use super::warn;
+use crate::failure::{DENIED, with_hint};
+use crate::output::{self, Format, or_dash, printable, report_error, table};
+use crate::remote::{MountRemote, block_on};
+
+const PARTIAL: &str = "the vault has too many entities or tokens to examine all of them";
+
+/// Review who has access, and why
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault access check ada read shop/db")]
+pub struct AccessArgs {
+    #[command(subcommand)]
+    command: AccessCommand,
+    #[command(flatten)]
+    remote: MountRemote,
+}
+
+#[derive(Subcommand)]
+enum AccessCommand {
+    Check(Check),
+    WhoCan(WhoCan),
+    Holders(Holders),
+    People(People),
+    Uses(uses::Uses),
+    Kept(kept::Kept),
+    Gaps(gaps::Gaps),
+}
+
+/// Explain whether someone may do something with a secret or any other path.
+///
+/// Exits with 0 if they may, also under a condition, and with 4 if not. If several subjects have the name, all must be allowed.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  hyperion-vault access check ada read shop/db
+  hyperion-vault access check ada read /database/creds/app
+  hyperion-vault access check login-role:github/shop update shop/db")]
+struct Check {
+    /// Person, machine, login role, group, token, accessor, role or policy. KIND:NAME selects one kind
+    who: String,
+    #[command(flatten)]
+    question: Question,
+}
+
+/// List everyone who may do something with a secret or any other path.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault access who-can read shop/db")]
+struct WhoCan {
+    #[command(flatten)]
+    question: Question,
+}
+
+#[derive(Args)]
+struct Question {
+    /// The operation
+    #[arg(value_parser = PossibleValuesParser::new(ACTIONS.map(|(name, _)| name)))]
+    action: String,
+    /// Secret name, or a full path such as /payroll/key or /sys/mounts. It need not exist
+    name: String,
+    #[command(flatten)]
+    format: Format,
+}
+
+/// List those who would lose access if a role or policy were deleted.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault access holders --role shop")]
+struct Holders {
+    /// Role name
+    #[arg(long, required_unless_present = "policy", conflicts_with = "policy")]
+    role: Option<String>,
+    /// Policy name
+    #[arg(long)]
+    policy: Option<String>,
+    #[command(flatten)]
+    format: Format,
+}
+
+/// List users, and everyone who has used single sign-on.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault access people")]
+struct People {
+    #[command(flatten)]
+    format: Format,
+}
+
+pub(super) fn run(args: &AccessArgs) -> anyhow::Result<ExitCode> {
+    let client = args.remote.client()?;
+    block_on(async {
+        let (format, listed) = match &args.command {
+            AccessCommand::Check(Check { who, question }) => {
+                return review(&client, Some(who), question).await;
+            }
+            AccessCommand::WhoCan(WhoCan { question }) => return review(&client, None, question).await,
+            AccessCommand::Holders(Holders { role: Some(role), format, .. }) => {
+                (format, client.holders("role", role).await)
+            }
+            AccessCommand::Holders(Holders { policy, format, .. }) => {
+                (format, client.holders("policy", policy.as_deref().unwrap_or_default()).await)
+            }
+            AccessCommand::Gaps(gaps) => return gaps.run(&client).await.map(|()| ExitCode::SUCCESS),
+            AccessCommand::Uses(uses) => return uses.run(&client).await.map(|()| ExitCode::SUCCESS),
+            AccessCommand::Kept(kept) => return kept.run(&client).await.map(|()| ExitCode::SUCCESS),
+            AccessCommand::People(People { format }) => (format, client.people().await),
+        };
+        let listed = listed.map_err(with_hint)?;
+        output::print(format, &listed, subjects_table)?;
+        if listed.list.partial {
+            warn(PARTIAL);
+        }
+        Ok(ExitCode::SUCCESS)
+    })
+}
+
+async fn review(client: &Client, who: Option<&str>, question: &Question) -> anyhow::Result<ExitCode> {
+    let answer = client.check_access(who, &question.action, &question.name).await.map_err(with_hint)?;
+    answer.warnings.iter().for_each(|warning| warn(warning));
+    let report = &answer.report;
+    output::print(&question.format, &answer, |_| match who {
+        Some(_) => report
+            .findings
+            .iter()
+            .map(|found| explanation(found, &answer.known_as))
+            .collect::<Vec<_>>()
+            .join("\n"),
+        None => table(
+            ["NAME", "KIND", "REASON"],
+            report.findings.iter().map(|found| row(found, &answer.known_as)),
+        ),
+    })?;
+    if report.partial {
+        warn(PARTIAL);
+    }
+    let is_allowed = report.findings.iter().all(|finding| finding.allowed);
+    Ok(if is_allowed { ExitCode::SUCCESS } else { ExitCode::from(DENIED) })
+}
+
+fn label<'a>(subject: &'a SubjectInfo, known_as: &'a BTreeMap<String, String>) -> &'a str {
+    known_as.get(&subject.name).unwrap_or(&subject.name)
+}
+
+fn explanation(finding: &AccessFinding, known_as: &BTreeMap<String, String>) -> String {
+    let AccessFinding { subject, allowed, reasons } = finding;
+    let answer = match (allowed, finding.is_conditional()) {
+        (true, true) => "depends",
+        (true, false) => "yes",
+        (false, _) => "no",
+    };
+    let head = format!("{answer}: {} {}", subject.kind, label(subject, known_as));
+    let none = reasons.is_empty().then(|| "  no role or policy has a matching rule".to_owned());
+    let lines =
+        [head].into_iter().chain(reasons.iter().map(|reason| format!("  {}", reason.text))).chain(none);
+    lines.map(|line| printable(&line)).collect::<Vec<_>>().join("\n")
+}
+
+fn row(finding: &AccessFinding, known_as: &BTreeMap<String, String>) -> [String; 3] {
+    let reasons: Vec<_> = finding.reasons.iter().map(|reason| reason.text.as_str()).collect();
+    [label(&finding.subject, known_as).to_owned(), finding.subject.kind.clone(), reasons.join("; ")]
+}
+
+fn subjects_table(listed: &SubjectListing) -> String {
+    let rows = listed.list.subjects.iter().map(|subject| {
+        let old = listed.old_tokens.get(&subject.name).map(Vec::as_slice).unwrap_or_default();
+        let names = |kind: &str, names: &[String]| {
+            let temporary = listed.temporary.get(&subject.name).filter(|_| kind == "role");
+            let marked = names.iter().map(|name| match old.contains(&format!("{kind}:{name}")) {
+                true => format!("{name} (old token)"),
+                false => match temporary.and_then(|roles| roles.get(name)) {
+                    Some(terms) => format!("{name} ({terms})"),
+                    None => name.clone(),
+                },
+            });
+            or_dash((!names.is_empty()).then(|| Vec::from_iter(marked).join(" ")))
+        };
+        let state = match (subject.disabled, subject.description.ends_with("MFA (not enrolled)")) {
+            (true, _) => "disabled",
+            (false, true) => "active, not enrolled",
+            (false, false) => "active",
+        };
+        [
+            label(subject, &listed.known_as).to_owned(),
+            subject.kind.clone(),
+            state.to_owned(),
+            names("role", &subject.roles),
+            names("policy", &subject.policies),
+        ]
+    });
+    table(["NAME", "KIND", "STATE", "ROLES", "POLICIES"], rows)
+}
+
+/// Prints who loses access by a deletion to standard error. A failure to find out doesn't prevent the deletion.
+pub(crate) fn show_holders(holders: Result<SubjectListing, ClientError>) {
+    match holders {
+        Ok(holders) if holders.list.subjects.is_empty() && !holders.list.partial => {
+            report_error("nobody loses access")
+        }
+        Ok(holders) => {
+            report_error(&format!("these lose access:\n{}", subjects_table(&holders)));
+            if holders.list.partial {
+                warn(PARTIAL);
+            }
+        }
+        Err(error) => warn(&format!("cannot show who loses access: {error}")),
+    }
+}

@@ -1,0 +1,250 @@
+//! `hyperion-vault group`: groups, whose roles and policies apply to their members.
+
+use anyhow::bail;
+use clap::{Args, Subcommand};
+use hyperion_vault_admin::{
+    Admin, ExternalGroup, Group, GroupChange, GroupSummary, ListChange, Login, Member, Resource,
+};
+
+use super::access::kept::{EndKept, Loss, Lost};
+use super::details::{UNREADABLE, aligned, names};
+use super::login_path::LoginPath;
+use super::token_flags::{NewPermissions, PermissionEdits};
+use super::{Confirmation, NOTHING_TO_CHANGE, administer, report};
+use crate::output::{self, Format, or_dash, printable, table};
+use crate::remote::Remote;
+
+/// Manage groups, whose roles and policies apply to their members
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault group create shop --role shop --member ada")]
+pub struct GroupArgs {
+    #[command(subcommand)]
+    command: GroupCommand,
+    #[command(flatten)]
+    remote: Remote,
+}
+
+#[derive(Subcommand)]
+enum GroupCommand {
+    Create(CreateGroup),
+    List(ListGroups),
+    Show(ShowGroup),
+    Edit(EditGroup),
+    Delete(DeleteGroup),
+}
+
+/// Create a group.
+///
+/// Members need not have logged in yet. With --sso, the group is external: people join and leave it when they log in,
+/// according to the claim that the login role names in groups_claim.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  hyperion-vault group create shop --role shop --member ada --member grace
+  hyperion-vault group create ops --policy ops --sso oidc --sso-group 'Ops Team'")]
+struct CreateGroup {
+    /// Group name
+    name: String,
+    #[command(flatten)]
+    permissions: NewPermissions,
+    /// User to add (repeatable)
+    #[arg(long, value_name = "NAME", conflicts_with = "sso")]
+    member: Vec<String>,
+    #[command(flatten)]
+    source: MemberSource,
+    #[command(flatten)]
+    format: Format,
+}
+
+#[derive(Args)]
+struct MemberSource {
+    #[command(flatten)]
+    path: LoginPath,
+    /// Path of the OIDC, JWT or LDAP auth method that decides the members of an external group
+    #[arg(long, value_name = "PATH")]
+    sso: Option<String>,
+    /// Name of the group at the identity provider [default: the group's name]
+    #[arg(long, value_name = "NAME")]
+    sso_group: Option<String>,
+}
+
+/// List groups, including the group mappings of auth methods.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault group list")]
+struct ListGroups {
+    #[command(flatten)]
+    format: Format,
+}
+
+/// Show a group's roles, policies and members.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault group show shop")]
+struct ShowGroup {
+    /// Group name
+    name: String,
+    #[command(flatten)]
+    format: Format,
+}
+
+/// Change a group's roles, policies or members.
+///
+/// Changes apply to existing tokens immediately. Those to a group mapping (METHOD/NAME) apply at the next login.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  hyperion-vault group edit shop --add-member grace --remove-member ada
+  hyperion-vault group edit shop --path oidc --add-member alan@example.com")]
+struct EditGroup {
+    /// Group name
+    name: String,
+    #[command(flatten)]
+    permissions: PermissionEdits,
+    /// User to add (repeatable)
+    #[arg(long, value_name = "NAME")]
+    add_member: Vec<String>,
+    /// User to remove, or the name or ID of an entity (repeatable)
+    #[arg(long, value_name = "NAME")]
+    remove_member: Vec<String>,
+    #[command(flatten)]
+    ending: EndKept,
+    #[command(flatten)]
+    source: MemberSource,
+    #[command(flatten)]
+    format: Format,
+}
+
+/// Delete a group.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault group delete shop --yes")]
+struct DeleteGroup {
+    /// The group's full name, as in `group list`
+    name: String,
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
+pub(super) fn run(args: &GroupArgs) -> anyhow::Result<()> {
+    administer(&args.remote, async |admin| match &args.command {
+        GroupCommand::Create(args) => create(admin, args).await,
+        GroupCommand::List(args) => {
+            output::print(&args.format, &admin.groups().await?, |all| groups_table(all))
+        }
+        GroupCommand::Show(args) => {
+            output::print(&args.format, &admin.group(&admin.find_group(&args.name).await?).await?, describe)
+        }
+        GroupCommand::Edit(args) => edit(admin, args).await,
+        GroupCommand::Delete(args) => {
+            // With a short name, repeating the command could delete a second group.
+            let group = admin.group_by_full_name(&args.name).await?;
+            admin.warn_of_lost_mfa(&group).await;
+            Lost::group(&args.name).show_before_deletion(admin.client()).await;
+            let when = if group.is_group_mapping() { "at their next login" } else { "immediately" };
+            args.confirmation
+                .remove(admin, &group, &format!("Its members will lose its roles and policies {when}."))
+                .await
+        }
+    })
+}
+
+impl MemberSource {
+    fn change(
+        &self,
+        (policies, roles): (ListChange, ListChange),
+        add: &[String],
+        remove: &[String],
+    ) -> GroupChange {
+        GroupChange {
+            policies,
+            roles,
+            member_method: self.path.given().map(str::to_owned),
+            add_members: add.to_vec(),
+            remove_members: remove.to_vec(),
+            external: ExternalGroup { method: self.sso.clone(), name: self.sso_group.clone() },
+        }
+    }
+}
+
+async fn create(admin: &Admin, args: &CreateGroup) -> anyhow::Result<()> {
+    if args.source.sso_group.is_some() && args.source.sso.is_none() {
+        bail!("--sso-group requires --sso with the path of the auth method");
+    }
+    let group = Resource::group(&args.name)?;
+    admin.create_group(&group, &args.source.change(args.permissions.changes(), &args.member, &[])).await?;
+    report(&args.format, "created", &group)
+}
+
+async fn edit(admin: &Admin, args: &EditGroup) -> anyhow::Result<()> {
+    let change = args.source.change(args.permissions.changes(), &args.add_member, &args.remove_member);
+    if change.is_empty() {
+        bail!(NOTHING_TO_CHANGE);
+    }
+    let group = admin.find_group(&args.name).await?;
+    let replaces_list = change.roles.set.is_some() || change.policies.set.is_some();
+    let before = if replaces_list { admin.group(&group).await.ok() } else { None };
+    let removed = admin.edit_group(&group, &change).await?;
+    report(&args.format, "updated", &group)?;
+    let (roles, policies) = before.map(|it| (it.summary.roles, it.summary.policies)).unwrap_or_default();
+    let lost = Lost::by_edit(
+        (&change.roles, roles.unwrap_or_default()),
+        (&change.policies, policies.unwrap_or_default()),
+    );
+    args.ending.follow_up(admin.client(), &Loss { is_group: true, name: args.name.clone(), lost }).await?;
+    for name in removed {
+        let loss = Loss { is_group: false, name, lost: Lost::group(group.name()) };
+        args.ending.follow_up(admin.client(), &loss).await?;
+    }
+    Ok(())
+}
+
+fn groups_table(groups: &[GroupSummary]) -> String {
+    let rows = groups.iter().map(|group| {
+        [
+            group.name.clone(),
+            names(group.policies.as_deref()),
+            names(group.roles.as_deref()),
+            if group.kind.is_some() {
+                or_dash(group.member_count.map(|count| count.to_string()))
+            } else {
+                UNREADABLE.to_owned()
+            },
+            match group.kind {
+                Some(_) => or_dash(group.sso.as_ref().map(login_label)),
+                None => UNREADABLE.to_owned(),
+            },
+        ]
+    });
+    table(["NAME", "POLICIES", "ROLES", "MEMBERS", "SSO GROUP"], rows)
+}
+
+fn describe(group: &Group) -> String {
+    let summary = &group.summary;
+    let members: Vec<_> = group.members.iter().map(member_label).collect();
+    let lines = |names: &[String]| names.iter().map(|name| printable(name)).collect::<Vec<_>>().join("\n");
+    let rows = [
+        ("name", summary.name.clone()),
+        ("type", or_dash(summary.kind.as_ref())),
+        ("sso group", summary.sso.as_ref().map(login_label).unwrap_or_default()),
+        ("policies", names(summary.policies.as_deref())),
+        ("roles", printable(&summary.roles.as_deref().unwrap_or_default().join(", "))),
+        ("members", if members.is_empty() { "-".to_owned() } else { lines(&members) }),
+        ("member groups", lines(&group.member_groups)),
+        ("member of", lines(&group.parent_groups)),
+    ];
+    let rows = rows.into_iter().filter(|(_, value)| !value.is_empty());
+    aligned(&rows.map(|(name, value)| (name.to_owned(), value)).collect::<Vec<_>>())
+}
+
+fn member_label(member: &Member) -> String {
+    let label =
+        |Login { path, name }: &Login| format!("{} ({path})", member.known_as.get(path).unwrap_or(name));
+    match member.logins.as_slice() {
+        [] => format!("{} (entity)", member.entity_name.as_ref().unwrap_or(&member.entity_id)),
+        logins => logins.iter().map(label).collect::<Vec<_>>().join(", "),
+    }
+}
+
+fn login_label(login: &Login) -> String {
+    format!("{} ({})", login.name, login.path)
+}

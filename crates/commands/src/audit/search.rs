@@ -1,0 +1,245 @@
+//! `hyperion-vault audit search`: searches the logs of all nodes, and says what it could not search.
+
+use std::collections::BTreeSet;
+use std::io::IsTerminal;
+use std::process::ExitCode;
+
+use anyhow::ensure;
+use clap::{ArgGroup, Args};
+use hyperion_vault_api::audit::{AuditMatches, AuditStatus};
+use hyperion_vault_api::client::Client;
+use hyperion_vault_api::time::{parse_rfc3339, rfc3339};
+use hyperion_vault_core::ports::Clock;
+use hyperion_vault_core::time::{Seconds, Timestamp};
+use hyperion_vault_platform::SystemClock;
+
+use super::{Filters, Record, parse_record, print, table, with_upgrade_hint};
+use crate::duration::parse_secs;
+use crate::output::{line, report_error, whole_secs};
+use crate::project::{IN_PROJECT, Scope, explain};
+use crate::remote::Remote;
+
+const PAGE_RECORDS_MAX: u64 = 1_000;
+/// A log can continue for this long after its last anchor.
+const ANCHOR_INTERVAL_MAX: Seconds = Seconds::new(86_400);
+
+/// Search the audit logs of all nodes, and print the matches, newest first.
+///
+/// A terminal gets a table, and a pipe or file gets JSON Lines.
+///
+/// Whatever was not searched is reported on standard error. Exits with 1 if a node did not answer, a line is damaged, or
+/// the logs don't reach back to --since. Requires an admin token or read on /sys/review, except that
+/// owners can list their project's records with --in.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  hyperion-vault audit search --name /secret/shop/db
+  hyperion-vault audit search --person ada --since 30d --action secret.read
+  hyperion-vault audit search --rights --name admins
+  hyperion-vault audit search --since 2026-03-01 --until 2026-04-01 --all > march.jsonl")]
+#[command(group(
+    ArgGroup::new("filter")
+        .args(["person", "rights", "since", "until", "actor", "name", "mount", "action", "outcome"])
+        .multiple(true)
+        .conflicts_with(IN_PROJECT)
+))]
+pub struct SearchArgs {
+    #[command(flatten)]
+    scope: Scope,
+    /// List only what was read during this temporary grant; `project show` has the IDs
+    #[arg(long, value_name = "ID", requires = IN_PROJECT, conflicts_with = "filter")]
+    grant: Option<String>,
+    /// Filter by person: a user name, a login such as ldap/ada, or an entity's name or ID. Finds what they did, changes of
+    /// their rights, and their failed logins
+    #[arg(long)]
+    person: Option<String>,
+    /// Only changes of rights. --name then also matches who gained or lost a right, and the right
+    #[arg(long)]
+    rights: bool,
+    /// Start at this time: an age such as 12h or 30d, a date in UTC, or an RFC 3339 time
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    since: Option<Timestamp>,
+    /// End before this time
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    until: Option<Timestamp>,
+    #[command(flatten)]
+    filters: Filters,
+    /// Stop after this many records
+    #[arg(short = 'n', long, value_name = "COUNT", default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..))]
+    lines: u64,
+    /// Print every match
+    #[arg(long, conflicts_with = "lines")]
+    all: bool,
+    /// Print JSON Lines with every field, even on a terminal
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    remote: Remote,
+}
+
+fn parse_time(text: &str) -> Result<Timestamp, &'static str> {
+    // A bare number is more likely a year than an age in seconds.
+    let age = parse_secs(text).ok().filter(|_| text.ends_with(char::is_alphabetic));
+    age.map(|secs| SystemClock.now().minus_ms(secs.saturating_mul(1_000)))
+        .or_else(|| parse_rfc3339(text).ok())
+        .or_else(|| parse_rfc3339(&format!("{text}T00:00:00Z")).ok())
+        .ok_or(
+            "must be an age such as 30d, a date such as 2026-03-01, or a time such as 2026-03-01T08:00:00Z",
+        )
+}
+
+pub(super) async fn run(args: &SearchArgs) -> anyhow::Result<ExitCode> {
+    ensure!(
+        args.since.zip(args.until).is_none_or(|(since, until)| since < until),
+        "--since must be before --until"
+    );
+    let client = args.remote.client()?;
+    let mut faults = BTreeSet::new();
+    let mut gaps = Vec::new();
+    let mut printer = Printer { is_table: !args.json && std::io::stdout().is_terminal(), rows: Vec::new() };
+    let searched = print_matches(&client, args, &mut printer, &mut faults).await;
+    printer.flush()?;
+    let has_ended = searched?;
+    if has_ended && args.scope.project.is_some() {
+        gaps.push("only the records that the nodes still keep were searched".to_owned());
+    } else if has_ended {
+        let status = client.audit_status().await.map_err(with_upgrade_hint)?;
+        gaps = gaps_since(&status, args.since.unwrap_or(Timestamp::EPOCH));
+    }
+    faults.iter().chain(&gaps).for_each(|note| report_error(note));
+    let is_complete = faults.is_empty() && (gaps.is_empty() || args.since.is_none());
+    Ok(if is_complete { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+struct Printer {
+    is_table: bool,
+    /// Short pages are joined, so that their columns line up.
+    rows: Vec<Record>,
+}
+
+impl Printer {
+    /// Returns `false` if stdout was closed.
+    fn print(&mut self, records: Vec<Record>) -> anyhow::Result<bool> {
+        if !self.is_table {
+            return print(&records);
+        }
+        self.rows.extend(records);
+        if self.rows.len() as u64 >= PAGE_RECORDS_MAX {
+            self.flush()?;
+        }
+        Ok(true)
+    }
+
+    fn flush(&mut self) -> anyhow::Result<()> {
+        let rows = std::mem::take(&mut self.rows);
+        if rows.is_empty() { Ok(()) } else { line(&table::render(&rows)?) }
+    }
+}
+
+/// Returns whether the search came to its end.
+async fn print_matches(
+    client: &Client,
+    args: &SearchArgs,
+    printer: &mut Printer,
+    faults: &mut BTreeSet<String>,
+) -> anyhow::Result<bool> {
+    let mut wanted = if args.all { u64::MAX } else { args.lines };
+    let mut cursor = None;
+    let mut has_matches = false;
+    while wanted > 0 {
+        let own = [
+            ("person", args.person.clone()),
+            ("rights", args.rights.then(|| true.to_string())),
+            ("from", args.since.map(rfc3339)),
+            ("to", args.until.map(rfc3339)),
+            ("limit", Some(wanted.min(PAGE_RECORDS_MAX).to_string())),
+            ("grant", args.grant.clone()),
+            ("cursor", cursor),
+        ];
+        let own = own.iter().filter_map(|(name, value)| Some((*name, value.as_deref()?)));
+        let query: Vec<_> = own.chain(args.filters.parameters()).collect();
+        let page = match &args.scope.project {
+            Some(project) => explain(client, client.project_audit(project, &query).await).await?,
+            None => search(client, args, &query).await?,
+        };
+        faults.extend(
+            page.unreachable
+                .iter()
+                .map(|node| format!("node {node} did not answer, so its records are missing")),
+        );
+        faults.extend(
+            page.damaged
+                .iter()
+                .map(|node| format!("damaged lines of node {node} were left out; run `audit verify` there")),
+        );
+        has_matches |= !page.records.is_empty();
+        wanted = wanted.saturating_sub(page.records.len() as u64);
+        if !printer.print(page.records.into_iter().map(parse_record).collect::<anyhow::Result<Vec<_>>>()?)? {
+            return Ok(false);
+        }
+        cursor = page.next;
+        if cursor.is_none() {
+            if !has_matches && args.person.is_some() {
+                report_error("no record matches; check the person's name with `access people`");
+            }
+            return Ok(true);
+        }
+    }
+    printer.flush()?;
+    report_error(&format!(
+        "stopped at the limit of {}; pass --all to search the older records too",
+        args.lines
+    ));
+    Ok(false)
+}
+
+async fn search(client: &Client, args: &SearchArgs, query: &[(&str, &str)]) -> anyhow::Result<AuditMatches> {
+    let found = client.search_audit(query).await;
+    if args.rights && found.as_ref().is_err_and(|error| error.status() == Some(400)) {
+        // An older server rejects the parameter even without the other filters.
+        let alone = client.search_audit(&[("rights", "true"), ("limit", "1")]).await;
+        ensure!(
+            !alone.is_err_and(|error| error.status() == Some(400)),
+            "the server is too old to record changes of rights; upgrade it"
+        );
+    }
+    found.map_err(with_upgrade_hint)
+}
+
+/// Describes the records from `since` onwards that are no longer on any node.
+fn gaps_since(status: &AuditStatus, since: Timestamp) -> Vec<String> {
+    let is_later = |time: &str, margin| !parse_rfc3339(time).is_ok_and(|time| time.plus(margin) < since);
+    let deleted = status.nodes.iter().filter(|node| node.first_seq > 1).filter_map(|node| {
+        let start = whole_secs(node.since.as_deref().filter(|start| is_later(start, Seconds::new(0)))?);
+        let archive = node
+            .archives
+            .first()
+            .map(|archive| format!("; its archive in {} was not searched", archive.location));
+        Some(format!(
+            "the log of node {} reaches back only to {start}{}",
+            node.node_id,
+            archive.unwrap_or_default()
+        ))
+    });
+    let lost = status.lost.iter().filter(|log| is_later(&log.last_anchored_at, ANCHOR_INTERVAL_MAX));
+    let unknown = status.unknown.iter().copied().map(super::status::describe_unknown);
+    let restored = status.restored_at.as_deref().filter(|at| is_later(at, Seconds::new(0))).map(|at| {
+        format!(
+            "another cluster's backup was restored at {}; that cluster's logs were not searched",
+            whole_secs(at)
+        )
+    });
+    deleted.chain(lost.map(super::status::describe_lost)).chain(unknown).chain(restored).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restore_from_another_cluster_is_a_gap() {
+        let at = Timestamp::from_unix_ms;
+        let restored_at = Some(rfc3339(at(5_000)));
+        let status = AuditStatus { nodes: Vec::new(), unknown: Vec::new(), lost: Vec::new(), restored_at };
+        assert_eq!([4_000, 6_000].map(|since| gaps_since(&status, at(since)).len()), [1, 0]);
+    }
+}

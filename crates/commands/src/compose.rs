@@ -1,0 +1,104 @@
+//! `hyperion-vault compose`: a Docker Compose provider that supplies secrets as environment variables.
+
+use std::io::{self, IsTerminal};
+use std::process::ExitCode;
+
+use anyhow::bail;
+use clap::{Args, Subcommand};
+use hyperion_vault_formats::{OutputFormat, write};
+use serde_json::json;
+use zeroize::Zeroizing;
+
+use crate::collection::{Collection, Environment, ReadError};
+use crate::output::{self, line};
+use crate::remote::{MountRemote, block_on};
+use crate::secret::omissions;
+
+/// Provide secrets to Docker Compose services (called by Compose).
+///
+/// Requires Compose 5.2 or later, with this program in its PATH and the server address in its environment. The provider
+/// service has no container. Services that depend on it receive the folder or map in `from` as environment variables.
+#[derive(Args)]
+#[command(after_help = "Example, in compose.yaml:
+  services:
+    secrets:
+      provider:
+        type: hyperion-vault
+        options:
+          from: app/staging
+    app:
+      image: app
+      depends_on: [secrets]
+To try it: hyperion-vault compose up --from app/staging secrets | wc -l")]
+pub struct ComposeArgs {
+    /// Compose project name
+    #[arg(long, value_name = "NAME")]
+    project_name: Option<String>,
+    #[command(subcommand)]
+    command: ComposeCommand,
+    #[command(flatten)]
+    remote: MountRemote,
+}
+
+#[derive(Subcommand)]
+enum ComposeCommand {
+    Up(UpArgs),
+    Down(DownArgs),
+}
+
+/// Print the variables as Compose provider messages.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault compose up --from app/staging secrets | wc -l")]
+struct UpArgs {
+    /// Folder or map to provide (repeatable)
+    #[arg(long, value_name = "FOLDER|MAP", required = true)]
+    from: Vec<String>,
+    /// Compose service name
+    service: String,
+}
+
+/// Do nothing; required by the provider protocol.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault compose down secrets")]
+struct DownArgs {
+    /// Ignored
+    #[arg(long, value_name = "FOLDER|MAP")]
+    from: Vec<String>,
+    /// Compose service name
+    service: String,
+}
+
+pub fn run(args: &ComposeArgs) -> anyhow::Result<ExitCode> {
+    let ComposeCommand::Up(up) = &args.command else { return Ok(ExitCode::SUCCESS) };
+    if io::stdout().is_terminal() {
+        bail!(
+            "refusing to print secret values to a terminal; this command is meant to be called by Docker Compose"
+        );
+    }
+    match messages(&args.remote, &up.from) {
+        Ok(messages) => output::secret(messages.as_bytes()).map(|()| ExitCode::SUCCESS),
+        Err(error) => {
+            // Compose displays this message to the user.
+            line(&json!({"type": "error", "message": format!("{error:#}")}).to_string())?;
+            Err(error)
+        }
+    }
+}
+
+fn messages(remote: &MountRemote, from: &[String]) -> anyhow::Result<Zeroizing<String>> {
+    let client = remote.client()?;
+    block_on(async {
+        let mut collections = Vec::new();
+        for name in from {
+            collections.push(Collection::read(&client, name).await.map_err(ReadError::hinted)?);
+        }
+        for warning in omissions::hidden_folders(&client, &collections, "provided", false).await {
+            line(&json!({"type": "info", "message": warning}).to_string())?;
+        }
+        let mut environment = Environment::default();
+        collections.iter().try_for_each(|collection| environment.add(collection))?;
+        Ok(write(&environment.into_entries()?, OutputFormat::ComposeProvider)?.text)
+    })
+}

@@ -1,0 +1,472 @@
+//! The project file, which lets a repository name its secrets.
+//!
+//! The file is untrusted. It selects only names, never an address, a CA or a program, and errors never quote its values.
+
+mod change;
+pub mod env;
+mod environment;
+pub mod init;
+mod layers;
+pub mod manage;
+mod older_servers;
+mod overview;
+mod personal;
+mod previews;
+mod registration;
+mod renames;
+mod scope;
+pub(crate) mod temporary;
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, anyhow, bail, ensure};
+use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::mount::{BUILT_IN_MOUNT, MountPath};
+use hyperion_vault_core::shell::ShellCommand;
+use hyperion_vault_formats::Entries;
+pub(crate) use hyperion_vault_formats::is_restricted;
+use hyperion_vault_platform::private::has_trusted_owner;
+use toml::de::{DeTable, DeValue};
+
+use self::environment::{Environment, parse_project};
+pub(crate) use self::environment::{parse_environment, parse_selection};
+pub(crate) use self::older_servers::{explain, lacks_projects};
+use self::personal::Personal;
+pub(crate) use self::scope::{IN_PROJECT, Levels, Scope};
+use crate::duration::parse_secs;
+use crate::failure::{UsageError, with_hint};
+use crate::input::read_text;
+use crate::output::{self, Format, printable, report_error};
+use crate::remote::{MountRemote, Remote, block_on};
+use crate::saved_token::{self, SavedToken, parse_name};
+use crate::sources::{Assignment, LeaseSource, Selector, check_name};
+
+pub(crate) const FILE_NAME: &str = ".hyperion-vault.toml";
+const IN_OPTION: &str = "--in";
+const FILE_BYTES_MAX: u64 = 64 * 1024;
+/// The number of items in each list. Each item needs a request.
+const ITEMS_MAX: usize = 256;
+const CACHE_DAYS_MAX: u64 = 30;
+
+#[derive(Clone, Default)]
+pub(crate) struct Project {
+    pub(crate) path: PathBuf,
+    /// The name of a saved login.
+    pub(crate) vault: Option<String>,
+    mount: Option<String>,
+    /// The folder of the environments.
+    name: Option<String>,
+    /// The default environment, or the one that the command line chose.
+    environment: Option<String>,
+    layers: Vec<String>,
+    pub(crate) env: Vec<Assignment>,
+    pub(crate) files: Vec<Assignment>,
+    pub(crate) leases: Vec<LeaseSource>,
+    pub(crate) expand: bool,
+    pub(crate) expand_from: Vec<String>,
+    /// The environments whose values `run` caches, each with its maximum age in seconds.
+    cache: Vec<(String, u64)>,
+}
+
+impl Project {
+    /// Searches the working directory and its parents, up to the root of the Git repository.
+    pub(crate) fn find() -> anyhow::Result<Option<Project>> {
+        let start = std::env::current_dir().context("the working directory")?;
+        for directory in start.ancestors() {
+            let path = directory.join(FILE_NAME);
+            match fs::symlink_metadata(&path) {
+                // Anyone can create a file in a parent such as /tmp.
+                Ok(_) if directory != start && !has_trusted_owner(&path, &start)? => {
+                    bail!("{} belongs to another user; to use it, pass it to --project", path.display())
+                }
+                Ok(_) => return Project::read(&path).map(Some),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) => return Err(error).context(path.display().to_string()),
+            }
+            if directory.join(".git").exists() {
+                break;
+            }
+        }
+        Ok(None)
+    }
+
+    pub(crate) fn require() -> anyhow::Result<Project> {
+        let missing = || {
+            UsageError(format!("no {FILE_NAME} found; run `hyperion-vault init` in the project's directory"))
+        };
+        Ok(Project::find()?.ok_or_else(missing)?)
+    }
+
+    /// Selects a project by its name or full path, without a file.
+    pub(crate) fn named(name: &str, remote: &MountRemote) -> anyhow::Result<Project> {
+        warn_if_bypassed(&remote.connection);
+        let client = remote.client()?;
+        let at = block_on(async {
+            let at = client.locate(name).await.map_err(with_hint);
+            crate::run::log_out(&client).await;
+            at
+        })?;
+        let mount = at.client().mount();
+        let selected = remote.with_defaults(None, Some(mount)).client()?;
+        ensure!(selected.mount() == mount, UsageError("--in and --mount name different mounts".to_owned()));
+        Ok(Project {
+            // Messages name the option where they would name the file.
+            path: IN_OPTION.into(),
+            name: Some(parse_project(at.name()).map_err(UsageError)?),
+            vault: remote.connection.vault().map(str::to_owned),
+            mount: (mount != BUILT_IN_MOUNT).then(|| mount.to_owned()),
+            ..Project::default()
+        })
+    }
+
+    pub(crate) fn read(path: &Path) -> anyhow::Result<Project> {
+        let name = || path.display().to_string();
+        // A link to a pipe or terminal would block, or consume the program's input.
+        ensure!(fs::metadata(path).with_context(name)?.is_file(), "{} is not a regular file", name());
+        let project = Project::parse(&read_text(path, FILE_BYTES_MAX)?).with_context(name)?;
+        Ok(Project { path: path.to_owned(), ..project })
+    }
+
+    fn parse(text: &str) -> anyhow::Result<Project> {
+        let line =
+            |offset| format!("line {}", 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count());
+        // The parser's full error would quote the line.
+        let table = DeTable::parse(text).map_err(|error| {
+            anyhow!("{}: invalid TOML: {}", line(error.span().map_or(0, |span| span.start)), error.message())
+        })?;
+        let mut project = Project::default();
+        for (key, value) in table.get_ref() {
+            let context = || format!("{}: {}", line(key.span().start), printable(key.get_ref()));
+            project.set(key.get_ref(), value.get_ref()).with_context(context)?;
+        }
+        ensure!(project.name.is_some() || project.environment.is_none(), "environment needs project");
+        ensure!(project.name.is_some() || project.cache.is_empty(), "[cache] needs project");
+        ensure!(
+            !(project.name.is_none()
+                && project.layers.is_empty()
+                && project.env.is_empty()
+                && project.files.is_empty()
+                && project.leases.is_empty()),
+            "no secrets selected; set project, layers, [env], [files] or [leases]"
+        );
+        Ok(project)
+    }
+
+    fn set(&mut self, key: &str, value: &DeValue<'_>) -> anyhow::Result<()> {
+        match key {
+            "vault" => {
+                self.vault = Some(
+                    parse_name(string(value)?).map_err(|rule| anyhow!("the name of a saved login {rule}"))?,
+                )
+            }
+            "project" => self.name = Some(parse_project(string(value)?).map_err(anyhow::Error::msg)?),
+            "environment" => {
+                self.environment = Some(parse_environment(string(value)?).map_err(anyhow::Error::msg)?)
+            }
+            "mount" => self.mount = Some(mount(string(value)?)?),
+            "layers" => self.layers = names(value)?,
+            "env" => self.env = assignments(value)?,
+            "files" => self.files = assignments(value)?,
+            "leases" => self.leases = leases(value)?,
+            "cache" => self.cache = cache_ages(value)?,
+            "expand" => self.expand = value.as_bool().context("must be true or false")?,
+            "expand-from" => self.expand_from = names(value)?,
+            _ => bail!(
+                "unknown key; use project, environment, vault, mount, layers, env, files, leases, cache, expand or expand-from. \
+                 To select an address or a CA, save them with `hyperion-vault login --as NAME` and set vault to that name"
+            ),
+        }
+        Ok(())
+    }
+
+    fn name(&self) -> anyhow::Result<&str> {
+        self.name.as_deref().with_context(|| {
+            format!(
+                "{} has no environments; replace a layer such as wiki/dev with project = \"wiki\" and environment = \"dev\"",
+                self.path.display()
+            )
+        })
+    }
+
+    /// Returns the argument of `--in`.
+    fn full_name(&self) -> anyhow::Result<String> {
+        let name = self.name()?;
+        Ok(self.mount.as_ref().map_or_else(|| name.to_owned(), |mount| FullPath::of(mount, name).to_string()))
+    }
+
+    /// Starts a command that selects this project as the current one did.
+    fn command(&self, subcommand: &'static str) -> ShellCommand {
+        let name = self.full_name().ok().filter(|_| self.path == Path::new(IN_OPTION));
+        ShellCommand::new(subcommand).options("--in", name)
+    }
+
+    /// Selects only the stored maps of an environment, without expansion or other sources.
+    fn layers_of(&self, environment: Option<&str>) -> Project {
+        Project {
+            environment: environment.map(str::to_owned),
+            env: Vec::new(),
+            files: Vec::new(),
+            leases: Vec::new(),
+            expand: false,
+            expand_from: Vec::new(),
+            ..self.clone()
+        }
+    }
+
+    /// Selects what an export can contain.
+    pub(crate) fn without_files(&self) -> Project {
+        if !self.files.is_empty() {
+            report_error("warning: skipping [files], which only `run` writes");
+        }
+        Project { files: Vec::new(), ..self.clone() }
+    }
+
+    /// Replaces the default environment.
+    pub(crate) fn choose(&mut self, environment: Option<&str>) -> anyhow::Result<()> {
+        if let Some(environment) = environment {
+            self.name()?;
+            self.environment = Some(environment.to_owned());
+        }
+        Ok(())
+    }
+
+    fn environment(&self) -> anyhow::Result<Environment> {
+        let missing = || {
+            let advice =
+                format!("pass -e NAME (`{}` shows the names)", self.command("env list --environments"));
+            UsageError(format!("{} sets no default environment; {advice}", self.path.display()))
+        };
+        Ok(Environment::new(self.name()?, self.environment.as_deref().ok_or_else(missing)?))
+    }
+
+    /// Returns the maximum age of the chosen environment's cache, if it has one.
+    pub(crate) fn cache_secs(&self) -> Option<u64> {
+        self.cache.iter().find(|(name, _)| Some(name) == self.environment.as_ref()).map(|(_, secs)| *secs)
+    }
+
+    /// The environment is the last layer.
+    pub(crate) fn layers(&self) -> anyhow::Result<Vec<String>> {
+        let environment = self.name.as_ref().map(|_| self.environment()).transpose()?;
+        Ok(self.layers.iter().cloned().chain(environment.as_ref().map(Environment::map)).collect())
+    }
+
+    /// Returns the map that `env` changes.
+    fn editable_map(&self) -> anyhow::Result<String> {
+        self.layers()?
+            .pop()
+            .with_context(|| format!("{} has no environment or layer to change", self.path.display()))
+    }
+
+    pub(crate) fn personal(&self) -> anyhow::Result<Entries> {
+        match self.name {
+            Some(_) => Ok(Personal::read(self, &self.environment()?)?.entries),
+            None => Ok(Entries::default()),
+        }
+    }
+
+    /// Uses the file's vault and mount, unless the command line or the environment selects others.
+    pub(crate) fn apply_to(&self, remote: &MountRemote) -> anyhow::Result<MountRemote> {
+        let vault = self.vault.as_deref().filter(|_| !remote.connection.is_explicit());
+        if let Some(name) = vault {
+            let saved = saved_token::file_path(Some(name)).map(|path| SavedToken::read(&path)).transpose()?;
+            // A token without saved addresses would be sent to VAULT_ADDR, which may be another vault.
+            let command = ShellCommand::new("login").option("--as", name).literal("--address URL");
+            ensure!(
+                saved.flatten().is_some_and(|saved| saved.addresses.is_some()),
+                "{} names the vault {name}, which has no saved login; run `{command}`",
+                self.path.display()
+            );
+        }
+        Ok(remote.with_defaults(vault, self.mount.as_deref()))
+    }
+}
+
+fn lines(lines: &[String]) -> String {
+    Vec::from_iter(lines.iter().map(|line| printable(line))).join("\n")
+}
+
+/// With `--json`, the remarks go to standard error, and so does the table if the user has to confirm it.
+fn show_preview(format: &Format, will_ask: bool, table: &str, remarks: &[String]) -> anyhow::Result<()> {
+    if !format.json {
+        output::line(table)?;
+        return output::line(&lines(remarks));
+    }
+    if will_ask {
+        report_error(&format!("preview:\n{table}"));
+    }
+    remarks.iter().for_each(|remark| report_error(&printable(remark)));
+    Ok(())
+}
+
+/// Returns a warning if `run` will refuse this variable of an environment.
+fn restriction_warning(map: &str, variable: &str, value: &str) -> Option<String> {
+    is_restricted(variable, Some(value)).then(|| {
+        format!(
+            "warning: {variable} can run code or redirect a token, so `run` refuses {map} unless you add -e NAME --env \
+             {variable}={map}#{variable}; `env unset` removes it"
+        )
+    })
+}
+
+/// Tells a user who may have meant to add to the project file that their options replace it.
+pub(crate) fn warn_if_replaced() {
+    // An invalid file is reported by the commands that use it.
+    let Ok(Some(Project { path, name, environment, .. })) = Project::find() else { return };
+    let option = match name {
+        Some(_) => format!("-e {}", environment.as_deref().unwrap_or("NAME")),
+        None => format!("--project {}", path.display()),
+    };
+    report_error(&printable(&format!(
+        "warning: {} is not used, because the command names its own secrets; to add them to the project's, pass {option}",
+        path.display()
+    )));
+}
+
+/// Warns if one of `maps` is an environment for which `-e` would give other variables.
+pub(crate) fn warn_if_incomplete(maps: &[String], is_expanded: bool) {
+    // An invalid file is reported by the commands that use it.
+    let Ok(Some(project)) = Project::find() else { return };
+    let Some(name) = &project.name else { return };
+    let is_plain = (is_expanded || !project.expand)
+        && project.expand_from.is_empty()
+        && project.layers.is_empty()
+        && project.env.is_empty()
+        && project.files.is_empty()
+        && project.leases.is_empty();
+    if is_plain {
+        return;
+    }
+    let root = format!("/{}/", project.mount.as_deref().unwrap_or(BUILT_IN_MOUNT).trim_matches('/'));
+    let folder = format!("{name}/");
+    for map in maps {
+        let rest = map.strip_prefix(&root).unwrap_or(map).strip_prefix(&folder);
+        if let Some(environment) = rest.and_then(|rest| parse_environment(rest).ok()) {
+            report_error(&printable(&format!(
+                "warning: {map} is read without the expansion and other sources of {}; to use them, pass -e {environment} instead",
+                project.path.display()
+            )));
+        }
+    }
+}
+
+/// Warns if a command that does not use the project file is about to use another vault than the file names.
+pub(crate) fn warn_if_bypassed(remote: &Remote) {
+    if remote.is_explicit() {
+        return;
+    }
+    // An invalid file is reported by the commands that use it.
+    let Ok(Some(Project { path, vault: Some(name), .. })) = Project::find() else { return };
+    let saved = saved_token::file_path(Some(&name)).and_then(|path| SavedToken::read(&path).ok()??.addresses);
+    let used = remote.addresses();
+    if !saved.is_some_and(|saved| saved_token::all_known(&used, &saved)) {
+        report_error(&printable(&format!(
+            "warning: using the default vault ({}), but {} names the vault {name}; pass --vault {name} to use that one",
+            used.join(","),
+            path.display()
+        )));
+    }
+}
+
+fn string<'a>(value: &'a DeValue<'_>) -> anyhow::Result<&'a str> {
+    value.as_str().context("must be a string")
+}
+
+fn mount(path: &str) -> anyhow::Result<String> {
+    if path.trim_matches('/') != BUILT_IN_MOUNT {
+        MountPath::parse(path)?;
+    }
+    Ok(path.to_owned())
+}
+
+fn names(value: &DeValue<'_>) -> anyhow::Result<Vec<String>> {
+    let items =
+        value.as_array().context("must be an array of names, such as [\"app/base\", \"app/prod\"]")?;
+    ensure!(items.len() <= ITEMS_MAX, "must have at most {ITEMS_MAX} items");
+    let name = |value| {
+        let name = string(value)?;
+        check_name(name.strip_suffix('/').unwrap_or(name))?;
+        anyhow::Ok(name.to_owned())
+    };
+    let items = items.iter().zip(1..);
+    items.map(|(item, number)| name(item.get_ref()).with_context(|| format!("item {number}"))).collect()
+}
+
+fn assignments(value: &DeValue<'_>) -> anyhow::Result<Vec<Assignment>> {
+    entries(value, "SECRET#FIELD", |name, source| {
+        let assignment = Assignment::new(name, source).map_err(anyhow::Error::msg)?;
+        check_name(&assignment.secret).context("invalid secret name")?;
+        Ok(assignment)
+    })
+}
+
+fn leases(value: &DeValue<'_>) -> anyhow::Result<Vec<LeaseSource>> {
+    entries(value, "MOUNT/creds/ROLE", |name, path| {
+        LeaseSource::new(name, path, Selector::ProjectFile).map_err(anyhow::Error::msg)
+    })
+}
+
+fn cache_ages(value: &DeValue<'_>) -> anyhow::Result<Vec<(String, u64)>> {
+    entries(value, "12h", |environment, age| {
+        let secs = parse_secs(age).map_err(anyhow::Error::msg)?;
+        ensure!((1..=CACHE_DAYS_MAX * 86_400).contains(&secs), "must be from 1s to {CACHE_DAYS_MAX}d");
+        Ok((parse_environment(environment).map_err(anyhow::Error::msg)?, secs))
+    })
+}
+
+/// Parses a table of strings in the given `form`.
+fn entries<T>(
+    value: &DeValue<'_>,
+    form: &str,
+    parse: impl Fn(&str, &str) -> anyhow::Result<T>,
+) -> anyhow::Result<Vec<T>> {
+    let table = value.as_table().with_context(|| format!("must be a table of NAME = \"{form}\""))?;
+    ensure!(table.len() <= ITEMS_MAX, "must have at most {ITEMS_MAX} items");
+    let entry = |name: &str, value| parse(name, string(value)?);
+    let items = table.iter().map(|(name, value)| (name.get_ref(), value.get_ref()));
+    items.map(|(name, value)| entry(name, value).with_context(|| printable(name))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_name_the_cause_without_quoting_values() {
+        let many = format!("layers = [{}]", "'a',".repeat(ITEMS_MAX + 1));
+        let deep = format!("layers = {}", "[".repeat(10_000));
+        for (text, expected) in [
+            ("", "no secrets selected"),
+            ("\nhvt_zq", "line 2: invalid TOML"),
+            ("layers = zq", "line 1: invalid TOML"),
+            ("layers = ['a']\naddress = 'http://zq'", "line 2: address: unknown key"),
+            ("ca-file = 'zq'", "ca-file: unknown key"),
+            ("command = 'zq'", "command: unknown key"),
+            ("vault = 'https://zq'", "the name of a saved login must be"),
+            ("vault = '../zq'", "the name of a saved login must be"),
+            ("mount = 'a/../zq'", "line 1: mount: "),
+            ("project = '../zq'", "the name of a project"),
+            ("project = 'a'\nenvironment = '../zq'", "line 2: environment: the name of an environment"),
+            ("environment = 'zq'", "environment needs project"),
+            ("expand = 'zq'", "must be true or false"),
+            ("layers = 'zq'", "must be an array"),
+            ("layers = ['a', '/']", "layers: item 2: must not be empty"),
+            ("expand-from = ['']", "expand-from: item 1: must not be empty"),
+            ("[env]\nA = 1", "env: A: must be a string"),
+            ("[env]\n'A=B' = 'zq'", "variable names may contain only"),
+            ("[env]\nA = 'https://zq'", "env: A: invalid secret name"),
+            ("[leases]\nA = 'auth/token/zq'", "leases: A: the path must be MOUNT/creds/ROLE"),
+            ("[leases]\nA = 'zq/../creds/a'", "leases: A: the path must be"),
+            ("cache = 'zq'", "cache: must be a table"),
+            ("[cache]\ndev = 'zq'", "cache: dev: must be a duration"),
+            ("[cache]\ndev = '31d'", "cache: dev: must be from 1s to 30d"),
+            ("layers = ['a']\n[cache]\ndev = '1h'", "[cache] needs project"),
+            (&many, "at most 256 items"),
+            (&deep, "invalid TOML"),
+        ] {
+            let error = format!("{:#}", Project::parse(text).err().unwrap());
+            assert!(error.contains(expected) && !error.contains("zq"), "{text:.40}: {error}");
+        }
+    }
+}

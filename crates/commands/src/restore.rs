@@ -1,0 +1,337 @@
+//! `hyperion-vault restore`: restores a cluster from a backup.
+
+mod scheduled;
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, bail};
+use clap::Args;
+use futures::TryStreamExt;
+use futures::future::LocalBoxFuture;
+use hyperion_vault_admin::Admin;
+use hyperion_vault_api::backup::{
+    AffectedKind, Difference, Names, RestoreEffects, RestorePlan, RestoredRotations,
+};
+use hyperion_vault_api::client::{Client, ClientError, RestoreOptions, Upload};
+use hyperion_vault_core::mount::BUILT_IN_MOUNT;
+use indicatif::ProgressBar;
+use tokio_util::io::ReaderStream;
+
+use crate::backup_file;
+use crate::confirm::confirm;
+use crate::failure::with_hint;
+use crate::output::{bytes_bar, ignore_broken_pipe, printable, report_error};
+use crate::remote::{MountRemote, block_on};
+
+const CONFIRMATION_WORD: &str = "restore";
+/// Maximum number of names printed for each kind of change.
+const NAMES_SHOWN: usize = 20;
+/// The kinds whose removals are the leavers who can log in again. All of them are printed.
+const LEAVERS: [&str; 2] = ["suspensions", "user deletions"];
+const NO_CHANGE: &str = "nothing would change, because the backup matches the current data; to undo damage, name an \
+    earlier backup from `hyperion-vault restore --list`";
+
+/// Replace the cluster's data with a backup.
+///
+/// The backup is fully verified and then applied atomically. Changes made since the backup are lost. Cluster
+/// membership, the cluster ID and your own token are kept. Revoked tokens stay revoked, and tokens from logins are
+/// invalidated, which revokes their leases.
+/// Shows a preview and asks for confirmation unless --yes is given. Requires an admin token.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  hyperion-vault restore vault.jsonl --dry-run
+  hyperion-vault restore vault.jsonl
+  hyperion-vault restore vault.jsonl --prefix shop/ --yes
+  hyperion-vault restore --list
+  hyperion-vault restore --scheduled latest")]
+pub struct RestoreArgs {
+    /// Backup file
+    #[arg(value_name = "FILE", required_unless_present_any = ["scheduled", "list"])]
+    file: Option<PathBuf>,
+    /// Restore a backup straight from the server's backup directory or bucket: a name from --list, or `latest`
+    #[arg(long, value_name = "NAME", conflicts_with = "file")]
+    scheduled: Option<String>,
+    /// List the scheduled backups, including those of other clusters, and restore nothing
+    #[arg(long, conflicts_with_all = ["file", "scheduled", "prefix", "dry_run", "yes"])]
+    list: bool,
+    /// Restore only secrets with this prefix, such as shop/ or /payroll/; leave roles and tokens unchanged
+    #[arg(long, value_name = "PREFIX")]
+    prefix: Option<String>,
+    /// Reactivate tokens that were revoked after the backup, and roll back second factors and imported CRLs
+    #[arg(long)]
+    revive_tokens: bool,
+    /// Restore values even if their master key is unavailable
+    #[arg(long)]
+    unreadable: bool,
+    /// Allow a backup from another cluster to replace existing secrets
+    #[arg(long)]
+    other_cluster: bool,
+    /// Show what would change without restoring
+    #[arg(long)]
+    dry_run: bool,
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    remote: MountRemote,
+}
+
+pub fn run(args: &RestoreArgs) -> anyhow::Result<()> {
+    let client = args.remote.client()?;
+    if args.list {
+        return block_on(scheduled::list(&client));
+    }
+    crate::token_renewer::renew_until_exit(&args.remote.connection)?;
+    let RestoreArgs { revive_tokens, unreadable, other_cluster, .. } = *args;
+    block_on(async {
+        let source = match (&args.file, &args.scheduled) {
+            (Some(path), _) => Source::File(UploadedFile::open(path)?),
+            (None, name) => {
+                Source::Scheduled(scheduled::resolve(&client, name.as_deref().unwrap_or_default()).await?)
+            }
+        };
+        let at = client.locate(args.prefix.as_deref().unwrap_or_default()).await.map_err(with_hint)?;
+        // The full path of a whole mount selects it as `--mount` does.
+        let prefix = args.prefix.as_ref().filter(|_| at.root().is_empty() || !at.name().is_empty());
+        let client = at.client().clone();
+        let prefix = prefix.map(|_| at.name().to_owned());
+        let options = RestoreOptions { prefix, revive_tokens, unreadable, other_cluster };
+        preview(args, &source, &client, &options).await?;
+        if args.dry_run {
+            return Ok(());
+        }
+        if !args.yes {
+            let scope = args.prefix.as_ref().map(|prefix| format!(" to secrets under {prefix:?}"));
+            let warning = format!("Changes made{} since the backup will be lost.", scope.unwrap_or_default());
+            confirm(args.yes, &warning, CONFIRMATION_WORD)?;
+        }
+        let key_ids = source.restore(&client, &options).await.map_err(with_hint)?;
+        ignore_broken_pipe(print_restored(&source, &key_ids))?;
+        if args.prefix.is_none() {
+            warn_if_paused(client).await;
+        }
+        Ok(())
+    })
+}
+
+/// Restores a whole backup. The server refuses if it has secrets or engines of another cluster.
+///
+/// The future is boxed so that it is compiled in this crate, and not again in the caller's.
+pub fn into_empty_vault<'a>(client: &'a Client, file: &'a Path) -> LocalBoxFuture<'a, anyhow::Result<()>> {
+    Box::pin(async move {
+        let source = Source::File(UploadedFile::open(file)?);
+        source.restore(client, &RestoreOptions::default()).await.map(drop).map_err(with_hint)
+    })
+}
+
+/// Shows the preview unless `--yes` skips it, and points out a backup that was taken too late to repair anything.
+async fn preview(
+    args: &RestoreArgs,
+    source: &Source,
+    client: &Client,
+    options: &RestoreOptions,
+) -> anyhow::Result<()> {
+    let is_partial = args.prefix.is_some() || client.mount() != BUILT_IN_MOUNT;
+    let latest = match source {
+        Source::File(_) => None,
+        Source::Scheduled(chosen) => chosen.latest.as_ref(),
+    };
+    if !is_partial {
+        warn_about_disabled_people(client).await;
+    }
+    let effects = if !args.yes || args.dry_run {
+        let effects = source.effects(client, options).await.map_err(with_hint)?;
+        ignore_broken_pipe(print_effects(&effects))?;
+        Some(effects)
+    } else if is_partial && args.scheduled.is_some() {
+        Some(source.effects(client, options).await.map_err(with_hint)?)
+    } else if latest.is_some_and(|latest| latest.own) {
+        // A whole backup can be too large to preview. The restore itself reports any other error.
+        source.effects(client, options).await.ok()
+    } else {
+        None
+    };
+    if !effects.as_ref().is_some_and(changes_nothing) {
+        return Ok(());
+    }
+    if is_partial && latest.is_some() && !args.dry_run {
+        bail!(NO_CHANGE);
+    }
+    report_error(&format!("warning: {NO_CHANGE}"));
+    Ok(())
+}
+
+fn changes_nothing(effects: &RestoreEffects) -> bool {
+    affected_kinds(effects).iter().all(|kind| {
+        let Difference { added, changed, removed } = &kind.difference;
+        [added, changed, removed].iter().all(|names| names.count == 0)
+    })
+}
+
+/// An older server has no leases, and the restore has succeeded even if their status is unavailable.
+async fn warn_if_paused(client: Client) {
+    let status = Admin::new(client, |_| {}).lease_status().await;
+    if status.is_ok_and(|status| status.get("paused").is_some_and(|paused| paused == true)) {
+        report_error(
+            "warning: notifications, database access, lease revocation and the engines' scheduled rotation are paused; once the cluster that made the \
+             backup is shut down, run `hyperion-vault lease resume`",
+        );
+    }
+}
+
+/// An older server has no such list, and the restore itself reports any other error.
+async fn warn_about_disabled_people(client: &Client) {
+    let Ok(people) = client.people().await else { return };
+    let disabled = people.list.subjects.iter().filter(|person| person.disabled);
+    let names: Vec<_> =
+        disabled.map(|person| people.known_as.get(&person.name).unwrap_or(&person.name).as_str()).collect();
+    if !names.is_empty() {
+        let warning = "warning: the restore enables these people if they were disabled after the backup; offboard them again";
+        report_error(&printable(&format!("{warning}: {}", names.join(", "))));
+    }
+}
+
+/// Where the backup comes from.
+enum Source {
+    File(UploadedFile),
+    Scheduled(scheduled::Chosen),
+}
+
+impl Source {
+    async fn effects(
+        &self,
+        client: &Client,
+        options: &RestoreOptions,
+    ) -> Result<RestoreEffects, ClientError> {
+        match self {
+            Source::File(file) => {
+                let effects = client.effects_of_restore(options, &|| file.upload()).await;
+                file.progress.finish_and_clear();
+                effects
+            }
+            Source::Scheduled(chosen) => client.effects_of_scheduled_restore(&chosen.name, options).await,
+        }
+    }
+
+    async fn restore(&self, client: &Client, options: &RestoreOptions) -> Result<Vec<String>, ClientError> {
+        match self {
+            Source::File(file) => {
+                let restored = client.restore(options, &|| file.upload()).await;
+                file.progress.finish_and_clear();
+                restored
+            }
+            Source::Scheduled(chosen) => client.restore_scheduled(&chosen.name, options).await,
+        }
+    }
+}
+
+fn print_restored(source: &Source, key_ids: &[String]) -> io::Result<()> {
+    let mut out = io::stdout().lock();
+    match source {
+        Source::File(file) => writeln!(out, "restored {}", file.path.display())?,
+        Source::Scheduled(chosen) => writeln!(out, "restored {}", printable(&chosen.name))?,
+    }
+    key_ids.iter().try_for_each(|key_id| writeln!(out, "the restored values require master key {key_id}"))
+}
+
+fn print_effects(effects: &RestoreEffects) -> io::Result<()> {
+    let mut out = io::stdout().lock();
+    print_plan(&mut out, &effects.preview.plan)?;
+    for AffectedKind { kind, difference, consequence } in &affected_kinds(effects) {
+        print_difference(&mut out, kind, difference)?;
+        consequence.iter().try_for_each(|consequence| writeln!(out, "  WARNING: {consequence}"))?;
+    }
+    effects.preview.rotations.as_ref().map_or(Ok(()), |rotations| print_rotations(&mut out, rotations))
+}
+
+/// An older server reports only some kinds, each in a field of its own.
+fn affected_kinds(effects: &RestoreEffects) -> Vec<AffectedKind> {
+    if !effects.kinds.is_empty() {
+        return effects.kinds.clone();
+    }
+    let plan = &effects.preview.plan;
+    let fields = [
+        ("secrets", Some(&plan.secrets)),
+        ("roles", Some(&plan.roles)),
+        ("tokens", Some(&plan.tokens)),
+        ("policies", effects.policies.as_ref()),
+        ("settings", effects.settings.as_ref()),
+    ];
+    let kinds = fields.into_iter().filter_map(|(kind, difference)| {
+        Some(AffectedKind { kind: kind.to_owned(), difference: difference?.clone(), consequence: None })
+    });
+    kinds.collect()
+}
+
+fn print_plan(out: &mut impl Write, plan: &RestorePlan) -> io::Result<()> {
+    let backup = &plan.backup;
+    writeln!(out, "backup of cluster {}, {}", backup.cluster_id, backup.time)?;
+    for key in &plan.kms_keys {
+        let usable = match key.usable {
+            Some(true) => "available",
+            Some(false) => "UNAVAILABLE to this cluster",
+            None => "not checked",
+        };
+        writeln!(out, "master key {}, {} versions: {usable}", key.key_id, key.versions)?;
+    }
+    Ok(())
+}
+
+fn print_rotations(out: &mut impl Write, rotations: &RestoredRotations) -> io::Result<()> {
+    let RestoredRotations { secrets, overdue, .. } = rotations;
+    if let Some(first_at) = &rotations.first_at {
+        writeln!(
+            out,
+            "rotations: {secrets} rescheduled ({overdue} overdue); the first is due at {first_at}"
+        )?;
+    }
+    let use_flags = |warning: &String| warning.replace("?apply=false", "`secret put --applied`");
+    rotations.warnings.iter().map(use_flags).try_for_each(|warning| writeln!(out, "WARNING: {warning}"))
+}
+
+fn print_difference(out: &mut impl Write, kind: &str, difference: &Difference) -> io::Result<()> {
+    let Difference { added, changed, removed } = difference;
+    let counts = [added.count, changed.count, removed.count];
+    writeln!(out, "{kind}: {} added, {} changed, {} removed", counts[0], counts[1], counts[2])?;
+    let shown_max = if LEAVERS.contains(&kind) { usize::MAX } else { NAMES_SHOWN };
+    for (sign, Names { count, names }) in [('+', added), ('~', changed), ('-', removed)] {
+        for name in names.iter().take(shown_max) {
+            writeln!(out, "  {sign} {}", printable(name))?;
+        }
+        let shown = names.len().min(shown_max) as u64;
+        if *count > shown {
+            writeln!(out, "  {sign} and {} more", count - shown)?;
+        }
+    }
+    Ok(())
+}
+
+/// A backup file that is reopened for each upload attempt.
+struct UploadedFile {
+    path: PathBuf,
+    progress: ProgressBar,
+}
+
+impl UploadedFile {
+    fn open(path: &Path) -> anyhow::Result<UploadedFile> {
+        let file = backup_file::open(path).with_context(|| path.display().to_string())?;
+        let length = file.metadata().with_context(|| path.display().to_string())?.len();
+        Ok(UploadedFile { path: path.to_owned(), progress: bytes_bar(Some(length)) })
+    }
+
+    fn upload(&self) -> Upload {
+        self.progress.reset();
+        let path = self.path.clone();
+        let progress = self.progress.clone();
+        let opened = async move { backup_file::open(&path).map(tokio::fs::File::from_std) };
+        let chunks = futures::stream::once(opened).map_ok(ReaderStream::new).try_flatten();
+        Box::pin(chunks.inspect_ok(move |chunk| {
+            progress.inc(chunk.len() as u64);
+            // Makes room for the server's progress.
+            if Some(progress.position()) == progress.length() {
+                progress.finish_and_clear();
+            }
+        }))
+    }
+}

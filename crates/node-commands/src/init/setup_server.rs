@@ -1,0 +1,151 @@
+//! Runs `server --setup` as a child, with the account and environment that the server will have.
+
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use hyperion_vault_api::client::{Client, ClientConfig};
+use hyperion_vault_api::text::SecretText;
+use hyperion_vault_commands::input::environment;
+use hyperion_vault_core::state::command::RECOVERED_TOKEN_NAME;
+use hyperion_vault_platform::{WipedFolder, dirs, private};
+use hyperion_vault_server::config::Settings;
+use hyperion_vault_server::config::settings_table::{API_LISTEN, DATA_DIR, FORM_CLUSTER, NODE_ID, PEERS};
+use tokio::io::AsyncReadExt;
+use tokio::process::{Child, Command};
+use zeroize::Zeroizing;
+
+use super::files::share;
+use super::layout::{Layout, Variables, absolute};
+use super::readiness;
+use super::record::{Record, Stage};
+use super::systemd::{self, Account};
+
+/// The prefixes of settings that the child does without. It needs no certificate, and standard output carries its token.
+const OMITTED: [&str; 5] =
+    ["VAULT_TLS_", "VAULT_ACME_", "VAULT_API_PORT", "VAULT_CA_LISTEN", "VAULT_AUDIT_STDOUT"];
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+const ANNOUNCEMENT_BYTES_MAX: usize = 256;
+const LOG: &str = "error,openraft=off";
+const FAILED: &str = "the temporary server failed";
+
+/// A server on a loopback port, with an admin token that exists only in memory.
+pub(super) struct SetupServer {
+    child: Child,
+    pub(super) client: Client,
+}
+
+impl SetupServer {
+    pub(super) async fn start(layout: &Layout, record: &Record) -> anyhow::Result<SetupServer> {
+        let mut variables = variables(layout, record);
+        if record.stage < Stage::Filled {
+            variables.extend(record.draft.setup_settings.clone());
+            variables.insert(FORM_CLUSTER.name.to_owned(), "true".to_owned());
+            ensure!(succeeds(spawn("create", layout, record, &variables)?).await?, FAILED);
+        }
+        let mut child = spawn("serve", layout, record, &variables)?;
+        let output = child.stdout.as_mut().context(FAILED)?;
+        let mut line = Zeroizing::new(String::with_capacity(ANNOUNCEMENT_BYTES_MAX));
+        while !line.ends_with('\n') && line.len() < ANNOUNCEMENT_BYTES_MAX {
+            line.push(output.read_u8().await.ok().context(FAILED)?.into());
+        }
+        let (address, token) = line.trim_end().split_once(' ').context(FAILED)?;
+        let client = Client::new(ClientConfig {
+            addresses: vec![format!("http://{}", address.parse::<std::net::SocketAddr>().context(FAILED)?)],
+            token: Some(SecretText::new(Zeroizing::new(token.to_owned()))),
+            authorities: None,
+            identity: None,
+            try_for: RETRY_TIMEOUT,
+        })?;
+        client.ready().await.context(FAILED)?;
+        Ok(SetupServer { child, client })
+    }
+
+    pub(super) async fn revoke_and_stop(mut self) -> anyhow::Result<()> {
+        let revoked = self.client.revoke_token(RECOVERED_TOKEN_NAME).await;
+        // Waiting closes the child's standard input, which stops it.
+        ensure!(self.child.wait().await?.success(), FAILED);
+        Ok(revoked?)
+    }
+}
+
+/// Tries the KMS and the backup bucket. Credentials that are not installed yet go into a temporary directory.
+pub(super) async fn check(layout: &Layout, record: &Record) -> anyhow::Result<()> {
+    let account = Account::of_service(layout)?;
+    let mut variables = variables(layout, record);
+    let content = |path: &str| record.draft.files.iter().find(|(name, _)| layout.file(name) == path);
+    variables.retain(|name, value| {
+        let is_own_key = matches!(name.as_str(), "VAULT_LOCAL_MASTER_KEY_FILE" | "VAULT_CLUSTER_SECRET_FILE");
+        name != PEERS.name && !(is_own_key && content(value).is_some())
+    });
+    let mut folders = Vec::new();
+    for value in variables.values_mut() {
+        let Some((name, content)) = content(value) else { continue };
+        let folder = WipedFolder::create_in(&dirs::memory().unwrap_or_else(|_| std::env::temp_dir()))?;
+        *value = absolute(&folder.path().join(name))?;
+        private::replace(Path::new(value), content.expose().as_bytes())?;
+        share(folder.path(), account)?;
+        share(Path::new(value), account)?;
+        folders.push(folder);
+    }
+    let advice = if record.options.kit.is_some() && record.stage < Stage::Finished {
+        ". To replace the kit's master key or credentials, see --master-key, --kms-secret-file, --hsm-device and --set"
+    } else if layout.is_systemd {
+        ". The service has its own account, and no variable of this shell; see --set and --hsm-device"
+    } else {
+        ""
+    };
+    let is_usable = succeeds(spawn("check", layout, record, &variables)?).await?;
+    drop(folders);
+    ensure!(is_usable, "the server could not work with these settings{advice}");
+    Ok(())
+}
+
+/// Runs the server with its real settings until it is ready.
+pub(super) async fn try_out(layout: &Layout, record: &Record, settings: &Settings) -> anyhow::Result<()> {
+    let mut variables = record.draft.settings.clone();
+    variables.insert("VAULT_LOG".to_owned(), LOG.to_owned());
+    variables.insert("VAULT_SHUTDOWN_DELAY_SECS".to_owned(), "0".to_owned());
+    readiness::prepare(settings)?;
+    let mut child = spawn("try", layout, record, &variables)?;
+    let ready = readiness::wait(settings, || Ok(child.try_wait()?.is_some())).await;
+    // Waiting closes the child's standard input, which stops it.
+    child.wait().await?;
+    ready
+}
+
+fn variables(layout: &Layout, record: &Record) -> Variables {
+    let mut variables = record.draft.settings.clone();
+    variables.retain(|name, _| !OMITTED.iter().any(|prefix| name.starts_with(prefix)));
+    variables.entry(DATA_DIR.name.to_owned()).or_insert_with(|| layout.data.display().to_string());
+    let own = [(API_LISTEN.name, "127.0.0.1:0"), ("VAULT_LOG", LOG), ("VAULT_SHUTDOWN_DELAY_SECS", "0")];
+    variables.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    variables
+}
+
+fn spawn(task: &str, layout: &Layout, record: &Record, variables: &Variables) -> anyhow::Result<Child> {
+    let program = std::env::current_exe()?;
+    let mut command = Command::new(if layout.is_systemd { Path::new("setpriv") } else { &program });
+    command.env_clear();
+    if let Some(account) = Account::of_service(layout)? {
+        command.args(account.setpriv_arguments(&record.options.hsm_device)?);
+        command.arg(&program).env("PATH", systemd::PATH).current_dir("/");
+    } else {
+        // The start command also inherits credentials such as those of AWS.
+        command.envs(
+            environment()
+                .filter(|(name, _)| name != NODE_ID.name && !name.to_string_lossy().starts_with("VAULT_")),
+        );
+    }
+    let output = if task == "try" { Stdio::inherit() } else { Stdio::piped() };
+    command.args(["server", "--setup", task]).envs(variables).stdin(Stdio::piped()).stdout(output);
+    command
+        .spawn()
+        .with_context(|| format!("failed to run {}", command.as_std().get_program().to_string_lossy()))
+}
+
+async fn succeeds(mut child: Child) -> anyhow::Result<bool> {
+    let _kept_open = child.stdin.take();
+    Ok(child.wait().await?.success())
+}
