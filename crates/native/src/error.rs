@@ -10,7 +10,8 @@ use hyperion_vault_pipeline::{RequestError, respond};
 const UNAUTHENTICATED: &str =
     "authentication required: send a valid token as `Authorization: Bearer <token>`";
 
-pub(crate) fn response(error: &RequestError) -> Response {
+/// Renders `error` as a JSON response with its status code.
+pub fn response(error: &RequestError) -> Response {
     let mut response = respond::json(error.status(), &ErrorBody { error: message(error) });
     if matches!(error, RequestError::App(AppError::Unauthenticated { .. })) {
         response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
@@ -36,32 +37,5 @@ fn message(error: &RequestError) -> String {
         }
         AppError::NotForced(reason) => format!("{reason}; use ?force=true to proceed anyway"),
         other => other.to_string(),
-    }
-}
-
-#[cfg(test)]
-#[allow(clippy::unwrap_used)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn formats_errors_as_json() {
-        for (error, status, message) in [
-            (RequestError::NoSuchPath, 404, "no such path"),
-            (RequestError::MediaType { expected: "text/x" }, 415, "Content-Type must be text/x"),
-            (AppError::internal("a secret's name").into(), 500, "internal error"),
-            (
-                AppError::OtherVersion { current: 7 }.into(),
-                412,
-                "If-Match does not match the current version (7)",
-            ),
-        ] {
-            let (head, body) = response(&error).into_parts();
-            let body = axum::body::to_bytes(body, 1_024).await.unwrap();
-            assert_eq!(
-                (head.status.as_u16(), &*body),
-                (status, format!("{{\"error\":\"{message}\"}}").as_bytes())
-            );
-        }
     }
 }

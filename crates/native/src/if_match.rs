@@ -6,7 +6,10 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{ExpectedVersion, VersionTag};
 
 /// Returns `None` if the header is absent.
-pub(crate) fn parse(headers: &HeaderMap) -> Result<Option<ExpectedVersion>, AppError> {
+///
+/// # Errors
+/// [`AppError::Invalid`] if the header is malformed.
+pub fn parse(headers: &HeaderMap) -> Result<Option<ExpectedVersion>, AppError> {
     if !headers.contains_key(IF_MATCH) {
         return Ok(None);
     }
@@ -67,36 +70,4 @@ fn entity_tag(text: &[u8]) -> Option<(Option<VersionTag>, &[u8])> {
     }
     let tag = std::str::from_utf8(tag).ok().filter(|_| weak_tag.is_none()).and_then(VersionTag::parse);
     Some((tag, remainder.strip_prefix(b"\"")?))
-}
-
-#[cfg(test)]
-mod tests {
-    use hyperion_vault_core::secret::VersionNumber;
-
-    use super::*;
-
-    fn parse_headers(values: &[&str]) -> Option<ExpectedVersion> {
-        parse_values(values.iter().map(|value| value.as_bytes()))
-    }
-
-    fn one_of(versions: &[u64]) -> Option<ExpectedVersion> {
-        Some(ExpectedVersion::OneOf(
-            versions.iter().map(|version| VersionNumber::new(*version).into()).collect(),
-        ))
-    }
-
-    #[test]
-    fn parses_lists_wildcards_and_weak_tags() {
-        assert_eq!(parse_headers(&[" * "]), Some(ExpectedVersion::Any));
-        assert_eq!(parse_headers(&["\"1\""]), one_of(&[1]));
-        assert_eq!(parse_headers(&[" \"1\" ,\"2\",, \"3\"", "\"4\""]), one_of(&[1, 2, 3, 4]));
-        assert_eq!(parse_headers(&["W/\"1\", \"a,b\", \"\", \"2\""]), one_of(&[2]));
-        assert_eq!(parse_headers(&["W/\"1\", W/\"2\""]), Some(ExpectedVersion::Nothing));
-        for malformed in
-            ["", ",", "1", "'1'", "\"1", "1\"", "\"1 \"", "\"1\"\"2\"", "*, \"1\"", "**", "w/\"1\"", "W/1"]
-        {
-            assert_eq!(parse_headers(&[malformed]), None, "{malformed}");
-        }
-        assert_eq!(parse_headers(&["*", "*"]), None);
-    }
 }

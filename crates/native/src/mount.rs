@@ -29,18 +29,3 @@ pub(crate) fn named(
         Err(_) => Ok(None),
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use hyperion_vault_core::mount::NATIVE_ROOTS;
-
-    use crate::endpoints::ROUTES;
-
-    #[test]
-    fn no_mount_can_shadow_a_route() {
-        let roots = ROUTES.iter().filter_map(|route| route.path.strip_prefix("/v1/")?.split('/').next());
-        assert_eq!(roots.collect::<BTreeSet<_>>(), BTreeSet::from(NATIVE_ROOTS));
-    }
-}

@@ -14,6 +14,7 @@ mod field_declarations;
 mod field_levels;
 mod hardening;
 mod lease_backlog;
+mod native;
 mod outbound;
 mod problems;
 mod request_body;
