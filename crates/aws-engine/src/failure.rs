@@ -8,11 +8,12 @@ pub(crate) const NO_SUCH_ENTITY: &str = "NoSuchEntity";
 pub(crate) const UNKNOWN_KEY: &str = "InvalidClientTokenId";
 pub(crate) const ACCESS_DENIED: &str = "AccessDenied";
 
+/// A call that AWS refused or did not answer.
 #[derive(Debug)]
-pub(crate) struct Failure {
-    pub(crate) service: &'static str,
-    pub(crate) action: &'static str,
-    pub(crate) cause: CallError,
+pub struct Failure {
+    pub service: &'static str,
+    pub action: &'static str,
+    pub cause: CallError,
 }
 
 impl Failure {
@@ -30,7 +31,7 @@ impl Failure {
     }
 
     /// Whether AWS refuses a role's call whoever asks for its credentials.
-    pub(crate) fn is_denial(&self, has_caller_input: bool) -> bool {
+    pub fn is_denial(&self, has_caller_input: bool) -> bool {
         let CallError::Refused(code) = &self.cause else { return false };
         match code.as_str() {
             // That call is denied only for a caller's MFA code.
@@ -116,23 +117,5 @@ impl Failure {
 impl From<Failure> for EngineError {
     fn from(failure: Failure) -> EngineError {
         failure.to_error()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_invalid_value_counts_against_the_role_unless_the_caller_sent_one() {
-        for (service, action, code, with_input) in [
-            ("sts", "AssumeRole", "ValidationError", false),
-            ("iam", "AttachUserPolicy", "InvalidInput", false),
-            ("sts", "AssumeRole", ACCESS_DENIED, true),
-        ] {
-            let failure = Failure { service, action, cause: CallError::Refused(code.to_owned()) };
-            assert!(failure.is_denial(false), "{code}");
-            assert_eq!(failure.is_denial(true), with_input, "{code}");
-        }
     }
 }

@@ -29,6 +29,7 @@ use hyperion_vault_engine::{
     Response, Route, Table,
 };
 
+pub use failure::Failure;
 pub use routes::ROUTES;
 
 use crate::credentials::Leased;

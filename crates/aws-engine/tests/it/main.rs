@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 mod config;
+mod failure;
 mod fixture;
 mod guide;
 mod roles;
