@@ -22,6 +22,7 @@ mod secret_json;
 mod skips;
 mod templates;
 mod tree;
+mod unit_tests;
 
 use std::path::Path;
 
@@ -49,6 +50,7 @@ const RULES: &[Rule] = &[
     links::check,
     skips::check,
     templates::check,
+    unit_tests::check,
 ];
 
 /// Checks the files under `root` and prints the findings. Returns `true` if there are none.
