@@ -101,36 +101,27 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// Starts nodes 1 to `members` and waits until all are ready.
+    /// Starts nodes 1 to `members` on loopback and waits until all are ready.
     async fn start(members: u64) -> Cluster {
-        let mut cluster = Cluster::prepare(members);
-        cluster.start_all().await;
-        cluster.expect_one_cluster().await;
-        cluster
+        Cluster::start_on(Network::on_loopback(), members).await
     }
 
-    /// Like [`Cluster::start`], but reports a skip and returns `None` if the network cannot be partitioned.
+    /// Like [`Cluster::start`], with a network namespace for each node. Reports a skip and returns `None` if the test
+    /// cannot create namespaces.
     async fn start_partitionable(members: u64) -> Option<Cluster> {
-        let cluster = Cluster::prepare(members);
-        if !cluster.network.can_partition() {
-            hyperion_vault_fixtures::prerequisite::skip("root, iproute2 and nftables");
-            return None;
-        }
-        drop(cluster);
-        Some(Cluster::start(members).await)
+        Some(Cluster::start_on(Network::partitionable()?, members).await)
     }
 
-    /// Starts a cluster on loopback. It cannot be partitioned, but the test can connect to its Raft ports.
-    async fn start_on_loopback(members: u64) -> Cluster {
-        let mut cluster = Cluster::prepare_on(Network::on_loopback(), members);
+    async fn start_on(network: Network, members: u64) -> Cluster {
+        let mut cluster = Cluster::prepare_on(network, members);
         cluster.start_all().await;
         cluster.expect_one_cluster().await;
         cluster
     }
 
-    /// Configures the nodes without starting them.
+    /// Configures the nodes on loopback without starting them.
     fn prepare(members: u64) -> Cluster {
-        Cluster::prepare_on(Network::new(), members)
+        Cluster::prepare_on(Network::on_loopback(), members)
     }
 
     fn prepare_on(network: Network, members: u64) -> Cluster {

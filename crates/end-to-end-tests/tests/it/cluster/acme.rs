@@ -10,7 +10,6 @@ use tokio::net::TcpStream;
 use tokio::process::Command;
 
 use super::haproxy::HAPROXY;
-use super::network::Network;
 use super::{API_PORT, Cluster, until};
 use crate::engines::audit_records;
 use crate::test_env;
@@ -24,7 +23,7 @@ async fn real_clients_obtain_certificates_from_any_node() {
         return skip("HAProxy and dnsmasq");
     }
     let [clients, ..] = ["vault-clients", "certbot", "caddy"].map(tools::installed);
-    let mut cluster = Cluster::prepare_on(Network::on_loopback(), 3);
+    let mut cluster = Cluster::prepare(3);
     cluster.start_all().await;
     cluster.expect_one_cluster().await;
 

@@ -36,7 +36,7 @@ impl Cluster {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn searches_merge_audit_logs() {
-    let mut cluster = Cluster::start_on_loopback(3).await;
+    let mut cluster = Cluster::start(3).await;
     for id in 1..=3 {
         let secret = json!({"name": format!("made-at-{id}"), "kind": "manual", "value": "v"});
         expect(cluster.admin(id, Method::POST, "/v1/secrets").json(&secret), 201).await;

@@ -3,7 +3,6 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::network::Network;
 use super::writers::create_many;
 use super::{Cluster, until};
 use crate::emulator::Emulator;
@@ -41,7 +40,7 @@ impl Cluster {
 async fn waits_for_the_oldest_member_and_keeps_its_mode_while_settings_differ() {
     let emulator = Emulator::start();
     let settings = kms_settings(&emulator, &emulator.create_key());
-    let mut cluster = Cluster::prepare_on(Network::on_loopback(), 3);
+    let mut cluster = Cluster::prepare(3);
     for id in 1..=3 {
         cluster.unset(id, "VAULT_LOCAL_MASTER_KEY");
         cluster.set(id, "VAULT_CLUSTER_SECRET", "a cluster secret that is long enough");

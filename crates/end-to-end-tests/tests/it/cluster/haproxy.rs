@@ -12,7 +12,6 @@ use tempfile::TempDir;
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 
-use super::network::Network;
 use super::{API_PORT, Cluster, REQUEST_MAX, until};
 use crate::docs::{block, document};
 
@@ -45,7 +44,7 @@ impl Cluster {
             skip("HAProxy");
             return None;
         }
-        let mut cluster = Cluster::prepare_on(Network::on_loopback(), members);
+        let mut cluster = Cluster::prepare(members);
         let hosts = (1..=members).map(|id| cluster.network.api_host(id)).chain(["127.0.0.1".to_owned()]);
         let identity = rcgen::generate_simple_self_signed(hosts.collect::<Vec<_>>()).unwrap();
         let files = [

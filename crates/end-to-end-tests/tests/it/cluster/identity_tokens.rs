@@ -56,7 +56,7 @@ async fn issue(pair: &Pair, auth: &Value, role: &str) -> Value {
 /// Takes several seconds, because it starts four servers and generates RSA keys.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn openbao_accepts_tokens_across_a_rotation_and_a_failover() {
-    let cluster = Cluster::start_on_loopback(3).await;
+    let cluster = Cluster::start(3).await;
     cluster
         .wait_status("the level is raised", |status| status.feature_level() == Some(FEATURE_LEVEL.into()))
         .await;

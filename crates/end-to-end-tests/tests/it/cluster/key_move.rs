@@ -11,7 +11,6 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::client::{Attempt, Client};
-use super::network::Network;
 use super::writers::{Writers, create_many};
 use super::{Cluster, until};
 use crate::emulator::Emulator;
@@ -43,7 +42,7 @@ fn former_local() -> Provider {
 impl Cluster {
     /// Starts a local-mode cluster without a cluster secret. The cache is off, so that every read reaches a provider.
     async fn start_uncached() -> Cluster {
-        let mut cluster = Cluster::prepare_on(Network::on_loopback(), 3);
+        let mut cluster = Cluster::prepare(3);
         for id in 1..=3 {
             cluster.set(id, "VAULT_DEK_CACHE_TTL_SECS", "0");
             cluster.set(id, "VAULT_KMS_REWRAP_MAX_PER_SEC", "0");
@@ -253,7 +252,7 @@ async fn replicas_behind_an_alias_are_one_key_and_a_new_target_waits_for_all() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recovery_copies_wait_for_the_oldest_member() {
     const LEVEL_OVERRIDE: &str = "HYPERION_VAULT_PRETEND_FEATURE_LEVEL";
-    let mut cluster = Cluster::prepare_on(Network::on_loopback(), 3);
+    let mut cluster = Cluster::prepare(3);
     let key = AgeKey::generate(&cluster.nodes[&1].home().join("recovery.key"));
     (1..=3).for_each(|id| cluster.set(id, "VAULT_RECOVERY_RECIPIENTS", &key.recipient));
     cluster.set(3, LEVEL_OVERRIDE, "10");

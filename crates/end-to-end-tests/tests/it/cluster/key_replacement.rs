@@ -3,14 +3,13 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::network::Network;
 use super::{Cluster, until};
 use crate::vault::expect;
 
 /// Takes over 5 s, because a new key is announced before its use.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_leader_finishes_and_absent_node_follows() {
-    let mut cluster = Cluster::prepare_on(Network::on_loopback(), 3);
+    let mut cluster = Cluster::prepare(3);
     cluster.start_all().await;
     cluster.expect_one_cluster().await;
     let leader = cluster.leader().await;

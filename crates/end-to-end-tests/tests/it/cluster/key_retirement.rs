@@ -10,7 +10,6 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::branch_keys::BRANCH_KEYS;
-use super::network::Network;
 use super::writers::create_many;
 use super::{Cluster, until};
 use crate::test_env;
@@ -75,7 +74,7 @@ struct Scenario {
 
 impl Cluster {
     pub(super) async fn start_with_keys(settings: &[(&str, String)]) -> Cluster {
-        let mut cluster = Cluster::prepare_on(Network::on_loopback(), 3);
+        let mut cluster = Cluster::prepare(3);
         for id in NODES {
             cluster.unset(id, "VAULT_LOCAL_MASTER_KEY");
             cluster.set(id, "VAULT_CLUSTER_SECRET", "a cluster secret that is long enough");

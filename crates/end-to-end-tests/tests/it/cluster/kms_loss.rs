@@ -9,7 +9,6 @@ use hyperion_vault_fixtures::webhook::Receiver;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::network::Network;
 use super::{Cluster, terminal, until};
 use crate::emulator::Emulator;
 use crate::engines::{mount, send, superuser_connection, token_with};
@@ -22,7 +21,7 @@ const ALIAS: &str = "alias/vault";
 /// Gives each node its own endpoint, and no data key cache.
 async fn start(endpoints: &[Emulator; 3]) -> Cluster {
     endpoints[0].create_alias(ALIAS, &endpoints[0].create_key());
-    let mut cluster = Cluster::prepare_on(Network::on_loopback(), 3);
+    let mut cluster = Cluster::prepare(3);
     for (id, endpoint) in (1..).zip(endpoints) {
         cluster.unset(id, "VAULT_LOCAL_MASTER_KEY");
         cluster.set(id, "VAULT_CLUSTER_SECRET", "of-the-tests-and-nobody-else");

@@ -4,7 +4,8 @@
 //! hub namespace, and is the only one affected by faults. `api` connects it to the test's clients. Addresses come from
 //! 198.18.0.0/15, which RFC 2544 reserves for testing.
 //!
-//! Without the required privileges, nodes use loopback addresses and cannot be partitioned.
+//! Creating and removing the namespaces takes about 60 commands, so most tests use loopback addresses instead. So do
+//! tests without the required privileges. Nodes on loopback cannot be partitioned.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -47,6 +48,16 @@ impl Network {
             network.add_bridges();
         }
         network
+    }
+
+    /// Like [`Network::new`], but reports a skip and returns `None` instead of using loopback.
+    pub(super) fn partitionable() -> Option<Network> {
+        let network = Network::new();
+        if !network.can_partition {
+            prerequisite::skip("root, iproute2 and nftables");
+            return None;
+        }
+        Some(network)
     }
 
     /// Uses loopback even if namespaces are available.
@@ -274,9 +285,16 @@ fn nft(namespace: &str, rules: &str) {
 mod tests {
     use super::*;
 
+    /// Returns the interpreter itself. `python3` may be a wrapper, such as that of pyenv, which is much slower to start.
+    fn python_path() -> String {
+        let mut python = prerequisite::command("python3");
+        let output = python.args(["-c", "import sys; print(sys.executable, end='')"]).output().unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    }
+
     /// Whether packets from `from` reach `to`. The receiver waits for the sender to exit, because a fixed timeout is
     /// unreliable on a busy machine.
-    fn can_reach(network: &Network, from: u64, to: u64) -> bool {
+    fn can_reach(network: &Network, interpreter: &str, from: u64, to: u64) -> bool {
         const RECEIVE: &str = "import select, socket, sys
 receiver = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 receiver.bind((sys.argv[1], 9))
@@ -292,7 +310,7 @@ for _ in range(5):
         let python = |id, script: &str| {
             let launcher = network.launcher(id);
             let mut command = Command::new(&launcher[0]);
-            command.args(&launcher[1..]).args(["python3", "-c", script, &network.node_host(to)]);
+            command.args(&launcher[1..]).args([interpreter, "-S", "-c", script, &network.node_host(to)]);
             command.stderr(Stdio::null());
             command
         };
@@ -306,15 +324,12 @@ for _ in range(5):
 
     #[test]
     fn partitions_and_heals() {
-        prerequisite::require_program("python3");
-        let mut network = Network::new();
-        if !network.can_partition() {
-            prerequisite::skip("root, iproute2 and nftables");
-            return;
-        }
+        let python = python_path();
+        let Some(mut network) = Network::partitionable() else { return };
         network.add_node(1);
         network.add_node(2);
-        let connectivity = |network: &Network| (can_reach(network, 1, 2), can_reach(network, 2, 1));
+        let connectivity =
+            |network: &Network| (can_reach(network, &python, 1, 2), can_reach(network, &python, 2, 1));
         // A bridge notices a new link within a second.
         let is_connected = |network: &Network| (0..10).any(|_| connectivity(network) == (true, true));
         assert!(is_connected(&network));

@@ -6,6 +6,7 @@ use hyperion_vault_fixtures::executable;
 use reqwest::Method;
 use serde_json::json;
 
+use super::network::Network;
 use super::writers::create_many;
 use super::{Cluster, until};
 use crate::recover::recover_admin;
@@ -31,7 +32,7 @@ impl Cluster {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recovered_cluster_rejects_old_members() {
-    let mut cluster = Cluster::start(3).await;
+    let mut cluster = Cluster::start_on(Network::new(), 3).await;
     let mut written = create_many(&cluster.client(), "before", 10, 2, 0).await;
     let formed = cluster.status(1).await.unwrap().cluster_id().unwrap().to_owned();
     let (succeeded, text) = cluster.recover(1, &["--yes"]);
@@ -95,7 +96,7 @@ async fn recovered_cluster_rejects_old_members() {
 /// The new token is replicated normally, so the other members need no changes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recovered_admin_token_is_replicated() {
-    let mut cluster = Cluster::start(3).await;
+    let mut cluster = Cluster::start_on(Network::new(), 3).await;
     let formed = cluster.status(1).await.unwrap().cluster_id().unwrap().to_owned();
     let one = cluster.others(&[cluster.leader().await])[0];
     cluster.terminate(one).await;

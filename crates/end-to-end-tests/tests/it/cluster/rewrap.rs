@@ -3,7 +3,6 @@
 use reqwest::Method;
 use serde_json::Value;
 
-use super::network::Network;
 use super::writers::create_many;
 use super::{Cluster, until};
 use crate::emulator::Emulator;
@@ -16,7 +15,7 @@ const SECRETS: usize = 30;
 async fn new_leader_resumes_rewrap() {
     let emulator = Emulator::start();
     let key = emulator.create_key();
-    let mut cluster = Cluster::prepare_on(Network::on_loopback(), 3);
+    let mut cluster = Cluster::prepare(3);
     let own = [
         ("VAULT_CLUSTER_SECRET", "of-the-tests-and-nobody-else"),
         ("VAULT_KMS_REWRAP_ENABLED", "true"),

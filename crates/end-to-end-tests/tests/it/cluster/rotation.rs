@@ -8,7 +8,6 @@ mod leader_loss;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::network::Network;
 use super::{Cluster, until};
 use crate::postgres_server::Server;
 use crate::rotation::{FIRST, SECRET, secret, server};
@@ -31,7 +30,7 @@ impl RotationFixture {
     /// Applies `settings` before starting the nodes.
     async fn start_with(settings: impl FnOnce(&mut Cluster)) -> RotationFixture {
         let server = server();
-        let mut cluster = Cluster::prepare_on(Network::on_loopback(), 3);
+        let mut cluster = Cluster::prepare(3);
         settings(&mut cluster);
         cluster.start_all().await;
         cluster.expect_one_cluster().await;

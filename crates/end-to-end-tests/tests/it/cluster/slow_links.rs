@@ -7,17 +7,14 @@ use reqwest::Method;
 use tokio::time::Instant;
 
 use super::delaying_proxy::{Proxies, Speed};
+use super::network::Network;
 use super::writers::{WriteResults, Writers, create_many, create_one};
 use super::{Cluster, terminal, until};
 
 const SLOWEST: Speed = Speed { round_trip: Duration::from_millis(200), megabits_per_second: 10 };
 
 async fn start(speed: Speed) -> Option<(Cluster, Proxies)> {
-    let mut cluster = Cluster::prepare(3);
-    if !cluster.network.can_partition() {
-        hyperion_vault_fixtures::prerequisite::skip("root, iproute2 and nftables");
-        return None;
-    }
+    let mut cluster = Cluster::prepare_on(Network::partitionable()?, 3);
     let proxies = Proxies::between_nodes(&cluster, speed).await;
     cluster.start_all().await;
     cluster.expect_one_cluster().await;

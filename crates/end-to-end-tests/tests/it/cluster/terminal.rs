@@ -31,7 +31,7 @@ pub(super) fn run_at(cluster: &Cluster, ids: &[u64], args: &[&str]) -> (Option<i
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_survive_leader_crash() {
-    let mut cluster = Cluster::start_on_loopback(3).await;
+    let mut cluster = Cluster::start(3).await;
     let put = |name: &str| {
         ["secret", "put", name, "--kind", "automatic", "--rotate-every", "1d"].map(str::to_owned)
     };
@@ -71,7 +71,7 @@ async fn commands_survive_leader_crash() {
 /// Each command must report success or an unknown outcome, and every successful write must survive.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_report_outcome_during_leader_crash() {
-    let mut cluster = Cluster::start_on_loopback(3).await;
+    let mut cluster = Cluster::start(3).await;
     let addresses: Vec<_> = (1..=3).map(|id| cluster.url(id)).collect();
     let died = Arc::new(AtomicBool::new(false));
     let leader_is_dead = Arc::clone(&died);
@@ -120,7 +120,7 @@ async fn writes_report_outcome_during_leader_crash() {
 /// `run` fetches the rotated secret from a surviving node.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn run_restarts_child_after_failover() {
-    let mut cluster = Cluster::start_on_loopback(3).await;
+    let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let survivor = cluster.others(&[leader])[0];
     let value = async |cluster: &Cluster| {

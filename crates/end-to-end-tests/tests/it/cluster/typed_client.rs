@@ -56,7 +56,7 @@ async fn create(client: &Client, name: &str) -> Result<SecretValue, ClientError>
 /// The client sends its last `X-Vault-Index`, so the next node returns the writes that the failed node acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reads_own_writes_after_failover() {
-    let mut cluster = Cluster::start_on_loopback(3).await;
+    let mut cluster = Cluster::start(3).await;
     for round in 0..3 {
         let first = cluster.leader().await;
         let others = cluster.others(&[first]);
@@ -75,7 +75,7 @@ async fn reads_own_writes_after_failover() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reports_error_without_quorum() {
-    let mut cluster = Cluster::start_on_loopback(3).await;
+    let mut cluster = Cluster::start(3).await;
     create(&client(&cluster, &[1], 20), "before").await.unwrap();
     cluster.kill(2);
     cluster.kill(3);
@@ -99,7 +99,7 @@ async fn reports_error_without_quorum() {
 /// Takes the 5 s of the first attempt.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retries_unconfirmed_write_idempotently() {
-    let mut cluster = Cluster::start_on_loopback(3).await;
+    let mut cluster = Cluster::start(3).await;
     cluster
         .wait_status("the level is raised", |status| status.feature_level() == Some(FEATURE_LEVEL.into()))
         .await;

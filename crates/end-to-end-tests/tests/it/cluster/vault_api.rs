@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::Cluster;
 use super::lagging::Pair;
+use super::network::Network;
 use crate::vault::{ADMIN, expect};
 
 const SECRETS: u64 = 12;
@@ -123,10 +124,8 @@ async fn stuck_follower_serves_stale_state_only_without_a_leader() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn explicit_local_consistency_does_not_wait_for_the_leader() {
-    let mut cluster = Cluster::prepare(3);
-    if !cluster.network.can_partition() {
-        return hyperion_vault_fixtures::prerequisite::skip("root, iproute2 and nftables");
-    }
+    let Some(network) = Network::partitionable() else { return };
+    let mut cluster = Cluster::prepare_on(network, 3);
     (1..=3).for_each(|id| cluster.set(id, "VAULT_READ_CONSISTENCY", "local"));
     cluster.start_all().await;
     cluster.expect_one_cluster().await;

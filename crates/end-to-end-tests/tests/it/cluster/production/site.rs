@@ -21,7 +21,6 @@ use super::balancer::{self, Balancer};
 use super::connection::Endpoint;
 use super::private_network::PrivateNetwork;
 use super::{Scale, clients};
-use crate::cluster::network::Network;
 use crate::cluster::{Cluster, REQUEST_MAX};
 use crate::engines::superuser_connection;
 use crate::postgres_server::Server;
@@ -82,7 +81,7 @@ impl Site {
         let postgres = Arc::new(Server::start());
         let kms = start_kms();
         let s3 = S3::start();
-        let mut cluster = Cluster::prepare_on(Network::on_loopback(), 3);
+        let mut cluster = Cluster::prepare(3);
         let files = Files::generate(&cluster);
         let recovery_key = AgeKey::generate(&files.path("recovery.key"));
         for id in NODES {

@@ -41,7 +41,7 @@ struct Topology {
 impl LoadedCluster {
     /// Starts three nodes with initial data and background writers.
     pub(super) async fn begin() -> LoadedCluster {
-        let cluster = Cluster::start_on_loopback(3).await;
+        let cluster = Cluster::start(3).await;
         create_many(&cluster.client(), "before", if test_env::long() { 200 } else { 20 }, 4, 1_000).await;
         cluster
             .wait_status("the level is raised", |status| status.feature_level() == Some(FEATURE_LEVEL.into()))
