@@ -3,6 +3,9 @@
 mod samples;
 mod sts;
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
 use hyperion_vault_auth::{Purpose, Route, Verb};
 use hyperion_vault_server::auth_methods::registered;
 use serde_json::{Value, json};
@@ -166,6 +169,7 @@ async fn declared_routes_are_authorized_and_handled() {
                 [Verb::Read, Verb::Write].iter().all(|verb| declared.route(*verb, form.pattern).is_some())
             );
         }
+        let mut tokens_without: BTreeMap<&str, String> = BTreeMap::new();
         let is_managed = |route: &&Route| matches!(route.purpose, Purpose::Setting(_) | Purpose::SecretIds);
         for route in declared.routes.iter().filter(is_managed) {
             let (verb, needed) = match route.verb {
@@ -177,9 +181,12 @@ async fn declared_routes_are_authorized_and_handled() {
                 Verb::Delete => ("DELETE", "delete"),
             };
             let path = format!("auth/m/{}", route.path("new"));
-            let others = "create delete list patch read update sudo".replace(&format!("{needed} "), "");
-            let token = token_with(&sample.vault, "others", &[("auth/*", &others)]).await;
-            send(&sample.vault, &token, &format!("{verb} {path}"), NONE, 403).await;
+            if let Entry::Vacant(entry) = tokens_without.entry(needed) {
+                let others = "create delete list patch read update sudo".replace(&format!("{needed} "), "");
+                let policy = format!("without-{needed}");
+                entry.insert(token_with(&sample.vault, &policy, &[("auth/*", &others)]).await);
+            }
+            send(&sample.vault, &tokens_without[needed], &format!("{verb} {path}"), NONE, 403).await;
             let token = token_with(&sample.vault, "least", &[(&path, needed)]).await;
             let request = sample.vault.request(verb.parse().unwrap(), &format!("/v1/{path}"));
             let response = request.bearer_auth(token).send().await.unwrap();
