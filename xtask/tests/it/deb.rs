@@ -55,7 +55,7 @@ fn active_settings(root: &Path) -> Vec<String> {
 #[test]
 fn only_a_first_installation_requires_tokens_for_reads() {
     prerequisite::require_program("dpkg-deb");
-    let packages = Packages::make(&["deb"]);
+    let packages = Packages::make_with_stand_in(&["deb"]);
     let install = |root: &TempDir| {
         dpkg(root.path(), &["--force-confold", "--install"], &packages.file(".deb"));
         active_settings(root.path())

@@ -25,6 +25,13 @@ impl Packages {
         packages
     }
 
+    /// Packages a small program in place of the binary, for tests that never run or inspect it.
+    pub(crate) fn make_with_stand_in(names: &[&str]) -> Packages {
+        let packages = Packages(TempDir::new().unwrap());
+        packages.make_with(&["--quick", "--binary", "/bin/true"], names);
+        packages
+    }
+
     /// Builds packages with the release settings, compiling the binary if they need one.
     pub(crate) fn make_release(names: &[&str]) -> Packages {
         let packages = Packages(TempDir::new().unwrap());
