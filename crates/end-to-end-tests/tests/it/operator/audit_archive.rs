@@ -20,6 +20,7 @@ const SMALL_LOG: [(&str, &str); 4] = [
     ("VAULT_AUDIT_RETENTION_DAYS", "365"),
 ];
 const STATUS: &str = "/v1/admin/audit/status";
+const HEADS: &str = "/v1/admin/audit/heads";
 const PROBLEMS: &str = "/v1/admin/problems";
 
 fn active_from(vault: &Vault) -> u64 {
@@ -27,14 +28,28 @@ fn active_from(vault: &Vault) -> u64 {
     newest.map_or(1, |segment| segment.name("", 1).unwrap().unwrap().last_seq + 1)
 }
 
-/// Writes long records until `count` more segments are closed.
+/// Writes long records until `count` more segments are closed. Each rotation may delete what expired before it.
 async fn close_segments(vault: &Vault, count: usize) {
-    let path = format!("/v1/versions/{}", "ü".repeat(400));
+    // The name must be valid, because the log only counts repeated refusals.
+    let path = format!("/v1/versions/{}", "ü".repeat(250));
     for _ in 0..count {
+        wait_until_anchored(vault).await;
         let before = active_from(vault);
         while active_from(vault) == before {
-            vault.admin(Method::GET, &path).send().await.unwrap();
+            vault.expect(Method::GET, &path, Value::Null, 404).await;
         }
+    }
+}
+
+/// Waits for two more anchors, because the next one may have been taken before this call.
+async fn wait_until_anchored(vault: &Vault) {
+    let newest = |heads: &Value| {
+        let anchored = heads["nodes"][0]["trails"][0]["heads"].as_array()?;
+        anchored.iter().filter_map(|head| head["seq"].as_u64()).max()
+    };
+    for _ in 0..2 {
+        let before = newest(&vault.expect(Method::GET, HEADS, Value::Null, 200).await);
+        wait_for(vault, HEADS, |heads| newest(heads) > before).await;
     }
 }
 
@@ -69,10 +84,7 @@ async fn wait_until_archived(vault: &Vault) {
 
 /// Segments are deleted at the first rotation after their expiry was anchored.
 async fn delete_expired_segments(vault: &Vault) {
-    wait_for(vault, "/v1/admin/audit/heads", |heads| {
-        heads["nodes"][0]["trails"][0]["kept_from"].as_u64() > Some(1)
-    })
-    .await;
+    wait_for(vault, HEADS, |heads| heads["nodes"][0]["trails"][0]["kept_from"].as_u64() > Some(1)).await;
     close_segments(vault, 1).await;
 }
 
@@ -197,7 +209,7 @@ async fn archives_through_an_outage_and_verifies_both_destinations() {
 #[tokio::test]
 async fn verifies_a_log_of_which_nothing_is_archived_yet() {
     let vault = Vault::start(&SMALL_LOG);
-    wait_for(&vault, "/v1/admin/audit/heads", |heads| heads["nodes"][0].is_object()).await;
+    wait_for(&vault, HEADS, |heads| heads["nodes"][0].is_object()).await;
     let root = tempfile::tempdir().unwrap();
     let folder = root.path().join("audit/node-1");
     fs::create_dir_all(&folder).unwrap();
@@ -260,7 +272,7 @@ async fn an_altered_segment_does_not_replace_its_copy() {
     let is_past = |heads: &Value| {
         heads["nodes"][0]["trails"][0]["heads"][0]["seq"].as_u64() > Some(active_from(&vault))
     };
-    wait_for(&vault, "/v1/admin/audit/heads", is_past).await;
+    wait_for(&vault, HEADS, is_past).await;
     vault.kill();
     for file in fs::read_dir(vault.audit_path().with_file_name("")).unwrap() {
         let path = file.unwrap().path();
