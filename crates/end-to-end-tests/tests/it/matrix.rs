@@ -165,8 +165,10 @@ struct Matrix {
     read_auth: &'static str,
     /// One for each of [`CALLERS`].
     tokens: [Option<String>; CALLERS.len()],
-    /// Number of cells so far, used to derive unique names and addresses.
+    /// Number of cells so far, used to derive unique addresses.
     cells: usize,
+    /// Number of requests prepared so far, used to derive unique names.
+    requests: usize,
 }
 
 /// A request and its expected status.
@@ -200,7 +202,7 @@ impl Matrix {
             Some(with),
             Some(ADMIN.to_owned()),
         ];
-        Matrix { vault, read_auth, tokens, cells: 0 }
+        Matrix { vault, read_auth, tokens, cells: 0, requests: 0 }
     }
 
     /// Checks every route and caller for the given grid rows, appending mismatches to `failures`.
@@ -208,20 +210,33 @@ impl Matrix {
         for (named, access) in TABLE {
             let route =
                 ROUTES.iter().find(|route| format!("{} {}", route.method, route.path) == named).unwrap();
+            // Refused requests must change nothing, so they share their resources.
+            let shared = self.new_request(route).await;
             let mut cells = Vec::new();
-            for address in addresses {
-                for caller in 0..CALLERS.len() {
-                    cells.push(self.cell(route, access, *address, caller).await);
+            for &address in addresses {
+                for (caller, status) in grid(access, self.read_auth)[address].into_iter().enumerate() {
+                    let (expected, (path, body)) = match status {
+                        OK => (granted(route), self.new_request(route).await),
+                        refused => (refused, shared.clone()),
+                    };
+                    cells.push(self.cell(route, address, caller, path, body, expected));
                 }
             }
             self.send(cells, failures).await;
         }
     }
 
-    async fn cell(&mut self, route: &'static Route, access: Access, address: usize, caller: usize) -> Cell {
+    fn cell(
+        &mut self,
+        route: &'static Route,
+        address: usize,
+        caller: usize,
+        path: String,
+        body: Value,
+        expected: u16,
+    ) -> Cell {
         self.cells += 1;
         let (high, low) = (self.cells / 250, self.cells % 250 + 1);
-        let (path, body) = self.request(route, self.cells).await;
         Cell {
             route,
             label: format!(
@@ -236,10 +251,7 @@ impl Matrix {
             token: self.tokens[caller].clone(),
             path,
             body,
-            expected: match grid(access, self.read_auth)[address][caller] {
-                OK => granted(route),
-                refused => refused,
-            },
+            expected,
         }
     }
 
@@ -251,7 +263,9 @@ impl Matrix {
     }
 
     /// Creates the resources that `route` needs under a unique name, and returns a valid path and body.
-    async fn request(&self, route: &Route, number: usize) -> (String, Value) {
+    async fn new_request(&mut self, route: &Route) -> (String, Value) {
+        self.requests += 1;
+        let number = self.requests;
         let vault = &self.vault;
         let (name, secret) = (format!("r{number}"), format!("cell/{number}"));
         let path = |parameter: &str| route.path.replace("{name}", parameter);
