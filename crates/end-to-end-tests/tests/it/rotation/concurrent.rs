@@ -21,6 +21,10 @@ use crate::vault::Vault;
 const CONNECTIONS_MAX: usize = 16;
 const COUNT_CONNECTIONS: &str =
     "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'hyperion-vault'";
+/// Within a transaction, `pg_stat_activity` does not change unless its snapshot is cleared.
+const SAMPLE_PAUSE: &str = "DO $$ BEGIN PERFORM pg_sleep(0.02), pg_stat_clear_snapshot(); END $$";
+/// Starting `psql` costs much more than a sample.
+const SAMPLES_PER_SESSION: usize = 25;
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Listing all secrets more often would compete with their rotations.
 const LIST_INTERVAL: Duration = Duration::from_millis(75);
@@ -157,9 +161,10 @@ async fn versions(vault: &Vault) -> BTreeMap<String, u64> {
 /// Samples the number of database connections until `stop` is cancelled. Returns the samples in ascending order.
 fn sample_connections(server: Server, stop: CancellationToken) -> JoinHandle<(Server, Vec<usize>)> {
     tokio::task::spawn_blocking(move || {
+        let statements = format!("{SAMPLE_PAUSE}; {COUNT_CONNECTIONS};").repeat(SAMPLES_PER_SESSION);
         let mut seen = Vec::new();
         while !stop.is_cancelled() {
-            seen.push(server.sql(COUNT_CONNECTIONS).parse().unwrap());
+            seen.extend(server.sql(&statements).lines().map(|count| count.parse::<usize>().unwrap()));
         }
         seen.sort_unstable();
         (server, seen)
