@@ -17,14 +17,14 @@ const SEPARATOR: &str = "=== the next example ===";
 /// Programs that examples may use, but that a minimal system lacks.
 const OPTIONAL_PROGRAMS: [&str; 6] = ["age-keygen", "curl", "jq", "openssl", "psql", "python3"];
 
-/// Wraps `curl --retry` to retry every 50 ms. curl's own minimum delay is one second.
+/// Wraps `curl --retry` to retry every 200 ms. curl's own minimum delay is one second.
 const CURL: &str = r#"curl() {
   case "$*" in *--retry*) ;; *) command curl "$@"; return ;; esac
   curl_tries=0
   until command curl "$@" --retry 0; do
     curl_tries=$((curl_tries + 1))
-    [ "$curl_tries" -lt 1000 ] || return 1
-    sleep 0.05
+    [ "$curl_tries" -lt 400 ] || return 1
+    sleep 0.2
   done
 }
 "#;

@@ -21,6 +21,8 @@ const INITIAL_PASSWORD: &str = "initial-password";
 const STATIC_ROLES: usize = 10;
 /// Several scans of the worker.
 const PAUSE_OBSERVED_FOR: Duration = Duration::from_millis(700);
+/// Between the logins of a long wait. Each starts `psql` and hashes a password.
+const LOGIN_INTERVAL: Duration = Duration::from_millis(500);
 
 async fn start(server: &Server) -> Vault {
     server.sql(&format!("CREATE ROLE vault LOGIN CREATEROLE PASSWORD '{INITIAL_PASSWORD}'"));
@@ -155,6 +157,10 @@ async fn restore_keeps_passwords_and_pauses_rotation_in_a_copy() {
     assert_eq!(password(&copy).await, rotated);
 
     send(&copy, ADMIN, "POST sys/leases/resume", NONE, 204).await;
-    wait_until("the copy rotates the password", async || !server.can_log_in("app", &rotated)).await;
+    wait_until("the copy rotates the password", async || {
+        tokio::time::sleep(LOGIN_INTERVAL).await;
+        !server.can_log_in("app", &rotated)
+    })
+    .await;
     assert!(server.can_log_in("app", &password(&copy).await));
 }

@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
+use hyperion_vault_fixtures::wait::until;
 use hyperion_vault_fixtures::{faketime, prerequisite};
 use reqwest::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep};
 
 use super::database::Accounts;
 use super::exchange::{Exchange, ReplayClient};
@@ -19,8 +18,6 @@ use crate::vault::Vault;
 
 /// The age identity file that opens a release's backup.
 pub(super) const RECOVERY_KEY: &str = "recovery.key";
-/// How long a start may take on a busy machine.
-const READY_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Returns the fixture root, which has one directory per release.
 pub(super) fn folder() -> PathBuf {
@@ -158,11 +155,9 @@ pub(super) fn pack(release: &Path, archive: &str, vault: &Vault) {
 
 /// Waits until `/readyz` succeeds.
 pub(super) async fn ready(vault: &Vault) {
-    let started = Instant::now();
-    let is_ready =
-        async || vault.request(Method::GET, "/readyz").send().await.map(|response| response.status());
-    while !is_ready().await.is_ok_and(|status| status == StatusCode::OK) {
-        assert!(started.elapsed() < READY_TIMEOUT, "not ready: {}", vault.log());
-        sleep(Duration::from_millis(10)).await;
-    }
+    until("the server is ready", async || {
+        let response = vault.request(Method::GET, "/readyz").send().await.ok()?;
+        (response.status() == StatusCode::OK).then_some(())
+    })
+    .await;
 }

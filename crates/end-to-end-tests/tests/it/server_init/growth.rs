@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use hyperion_vault_fixtures::s3_store::{Faults, S3Store};
 use hyperion_vault_fixtures::softhsm::SoftHsm;
@@ -14,6 +15,8 @@ use super::{expect_healthy_without_tokens, log_in};
 
 /// Omits the options that a join file or kit answers.
 pub(super) const INHERITED: &str = "--name= --master-key= --tls= --allow= --backup-to= --admin=";
+/// Starting the CLI more often would compete with the nodes.
+const STATUS_INTERVAL: Duration = Duration::from_millis(300);
 
 fn run(machine: &Machine, line: &str) -> String {
     outcome(&mut machine.cli(line), 0, "")
@@ -41,6 +44,7 @@ async fn join(admin: &Machine, source: &Machine, id: u64) -> (Server, Machine) {
 
 async fn wait_for_voters(admin: &Machine, count: u64) {
     until("every node votes", async || {
+        tokio::time::sleep(STATUS_INTERVAL).await;
         let status: Value = serde_json::from_str(&run(admin, "cluster status --json")).unwrap();
         let voters =
             status["nodes"].as_array()?.iter().filter(|node| node["voter"] == true && node["lag"] == 0);
