@@ -6,6 +6,8 @@ use std::process::Child;
 
 use hyperion_vault_fixtures::postgres_server::Server;
 use hyperion_vault_fixtures::{faketime, prerequisite, wait};
+use reqwest::Method;
+use serde_json::{Value, json};
 
 use super::{Cli, accounts};
 use crate::terminal::command;
@@ -150,8 +152,7 @@ fn role_manages_only_its_own_leases(admin: &Cli<'_>, postgres: &Server) {
         .map(|name| Cli { token: admin.ok(&format!("token create {name} --role lessee")), ..admin.clone() });
     owner.expect(&format!("{APP} -- sh exit-7"), 7, "");
     assert_eq!(accounts(postgres), "0");
-    let created: serde_json::Value =
-        serde_json::from_str(&owner.ok("read database/creds/app --json")).unwrap();
+    let created: Value = serde_json::from_str(&owner.ok("read database/creds/app --json")).unwrap();
     let id = created["lease_id"].as_str().unwrap();
     other.expect(&format!("lease revoke {id}"), 4, "needs update on sys/leases/revoke/");
     owner.ok(&format!("lease renew {id}"));
@@ -203,14 +204,18 @@ pub(super) async fn renews_after_an_outage(vault: &mut Vault, postgres: &Server)
     let admin = Cli::admin(vault);
     admin.ok("database role set outage --connection shop --creation-sql @app.sql --default-ttl 6s");
     let service = Service::start(&service_token(&admin), "outage", "ignore").await;
-    let show = format!("lease show {}", admin.json("lease list")[0].as_str().unwrap());
+    let id = admin.json("lease list")[0].as_str().unwrap().to_owned();
     let address = vault.address().to_owned();
     vault.kill();
     vault.set("VAULT_API_LISTEN", &address);
     vault.resume();
-    let admin = Cli::admin(vault);
-    wait::until("the lease is renewed", async || admin.json(&show)["last_renewal"].is_string().then_some(()))
-        .await;
+    wait::until("the lease is renewed", async || {
+        let lookup = vault.admin(Method::POST, "/v1/sys/leases/lookup").json(&json!({"lease_id": id}));
+        let lease: Value = lookup.send().await.ok()?.json().await.ok()?;
+        lease["data"]["last_renewal"].is_string().then_some(())
+    })
+    .await;
+    assert!(Cli::admin(vault).json(&format!("lease show {id}"))["last_renewal"].is_string());
     service.stop();
     assert_eq!(accounts(postgres), "0");
 }
