@@ -325,7 +325,9 @@ async fn json_output_matches_api() {
     let status = json(run(&vault, &["status", "--json"]));
     assert_eq!((&status[0]["ready"], &status[0]["leader"]), (&json!(true), &json!(1)));
     assert_eq!(status[0]["version"], env!("CARGO_PKG_VERSION"));
-    let commit = Some(env!("HYPERION_VAULT_COMMIT")).filter(|commit| !commit.is_empty());
+    // Only an optimized build records its commit.
+    let help = String::from_utf8(run(&vault, &["--help"]).stdout).unwrap();
+    let commit = help.lines().find_map(|line| line.strip_prefix("Commit: "));
     assert_eq!(status[0].get("commit"), Some(&json!(commit)));
     run(&vault, &["secret", "put", "c", "--kind", "automatic", "--rotate-every", "1d"]);
     let rotated = json(run(&vault, &["secret", "rotate", "c", "--json"]));

@@ -18,8 +18,13 @@ use crate::vault::{ADMIN, Vault};
 #[test]
 fn recommended_commands_exist() {
     let mut commands = Vec::new();
-    for template in std::fs::read_dir(root().join("crates/web/templates")).unwrap() {
-        let html = std::fs::read_to_string(template.unwrap().path()).unwrap();
+    let mut paths = vec![root().join("crates/web/templates")];
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            paths.extend(std::fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
+            continue;
+        }
+        let html = std::fs::read_to_string(path).unwrap();
         let found = html.split("<code>hyperion-vault ").skip(1).map(|rest| rest.split('<').next().unwrap());
         commands.extend(found.map(str::to_owned));
     }
