@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context, bail};
 use hyperion_vault_core::text_file;
-pub use hyperion_vault_platform::environment::{environment, variable};
+pub(crate) use hyperion_vault_platform::environment::{environment, variable};
 use zeroize::Zeroizing;
 
 pub const TOKEN_FILE_BYTES_MAX: u64 = 4_096;

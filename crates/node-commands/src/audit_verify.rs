@@ -13,9 +13,9 @@ use hyperion_vault_api::audit::{AuditHead, AuditTrailHeads};
 use hyperion_vault_api::client::Client;
 use hyperion_vault_audit::{ClosedSegment, Damage, Hash, Head, VerifyError, verify};
 use hyperion_vault_commands::failure::with_hint;
-use hyperion_vault_commands::input::environment;
 use hyperion_vault_commands::output::{ignore_broken_pipe, report_error};
 use hyperion_vault_commands::remote::{Remote, block_on};
+use hyperion_vault_platform::environment::environment;
 use hyperion_vault_server::config::audit_path;
 
 /// Exit code for a damaged log.

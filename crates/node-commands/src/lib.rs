@@ -14,7 +14,7 @@ pub mod server;
 use std::path::{Path, PathBuf};
 
 pub use backup_recover::verify as verify_with_identity;
-use hyperion_vault_commands::input::environment;
+use hyperion_vault_platform::environment::environment;
 use hyperion_vault_server::config::{
     SettingError, Settings, Warning, read_secret_file, settings_table, state_file,
 };

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use anyhow::{Context, ensure};
-use hyperion_vault_commands::input::environment;
 use hyperion_vault_commands::output::{line, printable};
+use hyperion_vault_platform::environment::environment;
 use hyperion_vault_server::config::expand_spellings;
 use hyperion_vault_server::config::settings_table::{
     BACKUP_DIR, DATA_DIR, PEERS, RECOVERY_RECIPIENTS, TLS_NAMES, is_library_variable, setting_of, shown,

@@ -8,10 +8,10 @@ use std::process::Command;
 
 use anyhow::{Context, ensure};
 use hyperion_vault_backup_format::bundle::Bundle;
-use hyperion_vault_commands::input::environment;
 use hyperion_vault_commands::output::printable;
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_platform::SystemClock;
+use hyperion_vault_platform::environment::environment;
 use hyperion_vault_server::config::kit::{KitSettings, Summary};
 use hyperion_vault_server::config::settings_table::{
     BACKUP_DIR, CLUSTER_SECRET, DATA_DIR, PEERS, TLS_NAMES, is_library_variable,
