@@ -3,6 +3,8 @@
 //! Production uses tokio's tasks, its blocking pool and dedicated threads. Inside [`with_executor`], all of them become
 //! tasks of an [`Executor`], so a simulation decides their order. The executor is a task-local because openraft spawns
 //! through static functions.
+//!
+//! Tasks are boxed before tokio gets them, because it compiles about 50 KB of code for each type of task.
 
 mod consensus_runtime;
 mod threads;
@@ -10,7 +12,7 @@ mod threads;
 use std::io;
 use std::sync::Arc;
 
-use futures::future::{BoxFuture, Either, pending};
+use futures::future::{BoxFuture, pending};
 use tokio::sync::oneshot;
 use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 
@@ -44,14 +46,15 @@ fn current() -> Option<Arc<dyn Executor>> {
 
 /// Like [`tokio::spawn`].
 pub(crate) fn spawn<F: Future<Output: Send> + Send + 'static>(task: F) -> JoinHandle<F::Output> {
-    tokio::spawn(scheduled(task))
+    tokio::spawn(scheduled(Box::pin(task)))
 }
 
 /// Runs disk work off the async threads. The work must never wait for a task, because an [`Executor`] runs it inline.
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
+    let work: Box<dyn FnOnce() -> T + Send> = Box::new(work);
     let task = match current() {
         None => tokio::task::spawn_blocking(work),
-        Some(executor) => spawn_blocking_on(&*executor, Box::new(work)),
+        Some(executor) => spawn_blocking_on(&*executor, work),
     };
     task.await.map_err(|_| io::Error::other("a disk task panicked or was cancelled"))
 }
@@ -73,7 +76,7 @@ pub(crate) struct TaskSet(JoinSet<()>);
 
 impl TaskSet {
     pub(crate) fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
-        self.0.spawn(scheduled(task))
+        self.0.spawn(scheduled(Box::pin(task)))
     }
 
     pub(crate) fn remove_finished(&mut self) {
@@ -86,10 +89,10 @@ impl TaskSet {
 }
 
 /// Returns the future to give to tokio: `task` itself, or a proxy for it if an [`Executor`] runs it.
-fn scheduled<F: Future<Output: Send> + Send + 'static>(task: F) -> impl Future<Output = F::Output> + Send {
+fn scheduled<T: Send + 'static>(task: BoxFuture<'static, T>) -> BoxFuture<'static, T> {
     match current() {
-        None => Either::Left(task),
-        Some(executor) => Either::Right(delegate(executor, Box::pin(task))),
+        None => task,
+        Some(executor) => delegate(executor, task),
     }
 }
 
