@@ -11,6 +11,8 @@ use aws_sdk_kms::operation::generate_data_key::GenerateDataKeyOutput;
 use aws_sdk_kms::primitives::Blob;
 use aws_sdk_kms::types::DataKeySpec;
 use futures::future::join_all;
+use hyperion_vault_aws::sdk_client;
+use hyperion_vault_outbound as outbound;
 
 use crate::emulator::{ACCESS_KEY_ID, ALL_OPERATIONS, Emulator, REGION, SECRET_ACCESS_KEY};
 
@@ -22,6 +24,7 @@ fn client(emulator: &Emulator) -> Client {
 fn client_with(emulator: &Emulator, credentials: Credentials) -> Client {
     let config = aws_sdk_kms::Config::builder()
         .behavior_version(BehaviorVersion::latest())
+        .http_client(sdk_client(outbound::Client::new(outbound::Settings::new(None))))
         .endpoint_url(emulator.endpoint())
         .region(Region::new(REGION))
         .credentials_provider(credentials)
