@@ -1,4 +1,6 @@
 //! Records the commit in optimized builds. Development builds have none, so that a new commit rebuilds nothing.
+//!
+//! Also links development builds at a fixed address. Optimized builds stay position-independent.
 
 use std::path::Path;
 use std::process::Command;
@@ -17,6 +19,11 @@ fn main() {
         for file in inputs(root).unwrap_or_default().lines() {
             println!("cargo::rerun-if-changed={}", root.join(file).display());
         }
+    }
+    let is_native = std::env::var("HOST").ok() == std::env::var("TARGET").ok();
+    if !is_optimized && is_native && cfg!(all(target_os = "linux", target_env = "gnu")) {
+        // Relocating 600,000 addresses would take half of each start, and the tests start thousands of processes.
+        println!("cargo::rustc-link-arg-bins=-no-pie");
     }
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rustc-env=HYPERION_VAULT_COMMIT={}", commit.unwrap_or_default());

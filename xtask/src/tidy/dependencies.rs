@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use proc_macro2::{TokenStream, TokenTree};
 
 use super::finding::Finding;
-use super::manifest::{DEV_FEATURES, Section, dependencies};
+use super::manifest::{DEV_FEATURES, Section, UNIT_TESTS_SUFFIX, dependencies};
 use super::tree::{TextFile, Tree};
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
@@ -19,7 +19,7 @@ fn manifest_dir(path: &str) -> Option<&str> {
 }
 
 fn unused(tree: &Tree, manifest: &TextFile, folder: &str) -> Vec<Finding> {
-    let product = referenced_crates(tree, folder, &["src/", "build.rs"]);
+    let product = referenced_crates(tree, &folder.replace(UNIT_TESTS_SUFFIX, ""), &["src/", "build.rs"]);
     let tests = referenced_crates(tree, folder, &["tests/", "examples/", "benches/"]);
     let member_dependencies = member_dependencies(tree);
     let unused = dependencies(&manifest.text).filter(|dependency| {

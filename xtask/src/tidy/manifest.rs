@@ -3,6 +3,9 @@
 /// The crate that has no code, and whose dependencies only enable features.
 pub(super) const DEV_FEATURES: &str = "dev-features";
 
+/// The package in `crates/NAME-unit-tests` has no code, and builds the unit tests in `crates/NAME/src`.
+pub(super) const UNIT_TESTS_SUFFIX: &str = "-unit-tests";
+
 /// The manifest section that declares a dependency.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Section {

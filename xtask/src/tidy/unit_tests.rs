@@ -1,6 +1,7 @@
 //! Rejects unit tests in a library with `test = false`, where they would never run.
 
 use super::finding::Finding;
+use super::manifest::UNIT_TESTS_SUFFIX;
 use super::tree::{TextFile, Tree};
 
 const TEST_ATTRIBUTES: [&str; 5] =
@@ -12,8 +13,8 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let manifests = tree.texts.iter().filter_map(|file| Some((file, file.path.strip_suffix("/Cargo.toml")?)));
     let mut findings = Vec::new();
     for (manifest, folder) in manifests {
-        // A sibling package named `<name>-tests` builds the library's unit tests.
-        if !disables_unit_tests(&manifest.text) || tree.has(&format!("{folder}-tests/Cargo.toml")) {
+        let has_test_package = tree.has(&format!("{folder}{UNIT_TESTS_SUFFIX}/Cargo.toml"));
+        if !disables_unit_tests(&manifest.text) || has_test_package {
             continue;
         }
         let src = format!("{folder}/src/");
@@ -60,7 +61,7 @@ mod tests {
     fn accepts_comments_and_tests_that_run() {
         let tested = (UNTESTED.0, "[lib]\ndoctest = false\n[[bin]]\ntest = false\n");
         assert!(findings(&[tested, UNIT_TEST]).is_empty());
-        assert!(findings(&[UNTESTED, UNIT_TEST, ("crates/x-tests/Cargo.toml", "")]).is_empty());
+        assert!(findings(&[UNTESTED, UNIT_TEST, ("crates/x-unit-tests/Cargo.toml", "")]).is_empty());
         assert!(findings(&[UNTESTED, ("crates/x/tests/it/main.rs", UNIT_TEST.1)]).is_empty());
         assert!(findings(&[UNTESTED, (UNIT_TEST.0, "//! Replaces `#[test]`.")]).is_empty());
     }
