@@ -2,6 +2,7 @@
 //!
 //! Exits with 0 on success, 1 if a check or step failed, and 2 for an unknown task.
 
+mod cost;
 mod package;
 mod step;
 mod task;
@@ -16,7 +17,7 @@ use terminal::print_line;
 const USAGE: &str = "\
 cargo xtask <task>
 
-  test     run all tests, or with FILTER those whose names contain it
+  test     run all tests, those whose names contain FILTER, or the --quick ones (see --help)
   lint     run rustfmt, tidy, clippy, ruff, mypy, actionlint, zizmor, shellcheck and cargo-deny
   fix      format, apply clippy's suggestions, regenerate the references in docs
   docs     build the manual as a searchable site in target/book/html
@@ -37,7 +38,9 @@ fn main() -> ExitCode {
     let words: Vec<&str> = task.iter().map(String::as_str).collect();
     let root = workspace_root();
     let outcome = match words.as_slice() {
-        ["test", filters @ ..] => task::test(root, filters),
+        ["test", arguments @ ..] => task::test(root, arguments),
+        // Called by nextest for `cargo xtask test`.
+        ["measure-test", log, program, arguments @ ..] => task::measure_test(log, program, arguments),
         // Kept for existing scripts.
         ["verify"] => task::test(root, &[]).and_then(|passed| Ok(task::lint(root)? && passed)),
         ["lint"] => task::lint(root),

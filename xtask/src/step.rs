@@ -30,7 +30,7 @@ impl Step {
         Step { env, ..self }
     }
 
-    fn command(self, root: &Path) -> Command {
+    pub(crate) fn command(self, root: &Path) -> Command {
         let mut command = Command::new(self.program);
         command.args(self.args).current_dir(root).envs(self.env.iter().copied());
         // Build scripts watch some of these, so a build by a task would invalidate one from the shell.

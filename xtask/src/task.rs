@@ -1,6 +1,8 @@
 //! The tasks that run other tools.
 
+mod background;
 mod book;
+mod clippy;
 mod executable;
 mod lint;
 pub(crate) mod needs;
@@ -25,6 +27,7 @@ use crate::step::{Step, run_all};
 
 pub(crate) use book::docs;
 pub(crate) use lint::{advisories, lint, rustdoc};
+pub(crate) use slowest::measure_test;
 pub(crate) use soak::soak;
 pub(crate) use test::test;
 

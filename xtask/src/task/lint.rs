@@ -2,23 +2,14 @@
 
 use std::path::Path;
 
+use super::clippy::Clippy;
 use super::summary::Summary;
 use super::{needs, one_build, python};
 use crate::step::Step;
+use crate::terminal::print_line;
 use crate::tidy;
 
 const FORMAT: Step = Step::cargo(&["fmt", "--all", "--check"]);
-const CLIPPY: Step = Step::cargo(&[
-    "clippy",
-    "--workspace",
-    "--all-targets",
-    "--locked",
-    "--keep-going",
-    "--quiet",
-    "--",
-    "--deny",
-    "warnings",
-]);
 const DOC: Step =
     Step::cargo(&["doc", "--workspace", "--locked", "--no-deps", "--document-private-items", "--keep-going"])
         .with_env(&[("RUSTDOCFLAGS", "-Dwarnings")]);
@@ -43,6 +34,7 @@ const SCRIPTS: Step = Step::new(
         "xtask/apt/inert/deb-systemd-helper",
         "xtask/apt/inert/systemctl",
         "xtask/apt/inert/update-rc.d",
+        "xtask/clippy.sh",
         "xtask/tests/arm.sh",
         "xtask/tests/kubernetes/run.sh",
         "xtask/tests/systemd.sh",
@@ -69,20 +61,18 @@ pub(crate) fn rustdoc(root: &Path) -> anyhow::Result<bool> {
 
 /// Runs every check without modifying source files.
 pub(crate) fn lint(root: &Path) -> anyhow::Result<bool> {
-    std::thread::scope(|scope| {
-        // The other checks use one core at most, so they run beside clippy.
-        let clippy = scope.spawn(|| CLIPPY.run(root));
-        needs::ensure_installed(needs::LINT_NEEDS, root)?;
-        let mut summary = short_checks(root);
-        summary.record("waiting for cargo clippy", || {
-            clippy.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-        });
-        Ok(summary.print())
-    })
+    // The other checks use one core at most, so they run beside clippy.
+    let clippy = Clippy::start(root)?;
+    let mut summary = Summary::default();
+    summary
+        .record("installing the linters", || needs::ensure_installed(needs::LINT_NEEDS, root).map(|()| true));
+    short_checks(&mut summary, root);
+    summary.record("clippy, beside the other checks", || clippy.finish());
+    print_line(&format!("\n{}", summary.report()));
+    Ok(summary.succeeded())
 }
 
-fn short_checks(root: &Path) -> Summary {
-    let mut summary = Summary::default();
+fn short_checks(summary: &mut Summary, root: &Path) {
     summary.run(FORMAT, root);
     summary.record("cargo xtask tidy", || tidy::run(root));
     summary.record("one build for all commands", || one_build::check(root));
@@ -91,5 +81,4 @@ fn short_checks(root: &Path) -> Summary {
     summary.run(WORKFLOWS, root);
     summary.run(WORKFLOW_SECURITY, root);
     summary.run(SCRIPTS, root);
-    summary
 }

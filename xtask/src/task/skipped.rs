@@ -28,11 +28,27 @@ impl SkipLog {
         ("VAULT_TEST_SKIP_LOG", &self.path)
     }
 
+    /// Says how many tests a quick run skipped, since it treats every other program as missing.
+    pub(super) fn quick_summary(&self) -> anyhow::Result<String> {
+        let log = self.read()?;
+        let tests: BTreeSet<_> = entries(&log).map(|(test, _)| test).collect();
+        Ok(format!(
+            "Tests skipped because they need another program: {}\n\
+             The test runner counts them as passed. Their names are in {}.",
+            tests.len(),
+            self.path
+        ))
+    }
+
+    fn read(&self) -> anyhow::Result<String> {
+        fs::read_to_string(&self.path).with_context(|| self.path.clone())
+    }
+
     /// Lists the skipped tests by prerequisite, and says how to get the prerequisites.
     pub(super) fn summary(&self) -> anyhow::Result<String> {
-        let log = fs::read_to_string(&self.path).with_context(|| self.path.clone())?;
+        let log = self.read()?;
         let mut skipped = BTreeMap::<&str, BTreeSet<&str>>::new();
-        for (test, prerequisite) in log.lines().filter_map(|line| line.split_once(": needs ")) {
+        for (test, prerequisite) in entries(&log) {
             skipped.entry(prerequisite).or_default().insert(test);
         }
         let count = skipped.values().flatten().collect::<BTreeSet<_>>().len();
@@ -54,6 +70,11 @@ impl SkipLog {
         }
         Ok(lines.join("\n").trim_end().to_owned())
     }
+}
+
+/// Returns the test and the prerequisite of each line.
+fn entries(log: &str) -> impl Iterator<Item = (&str, &str)> {
+    log.lines().filter_map(|line| line.split_once(": needs "))
 }
 
 #[cfg(test)]

@@ -16,18 +16,19 @@ struct Metadata {
 #[derive(Deserialize)]
 pub(super) struct Member {
     pub(super) name: String,
-    manifest_path: PathBuf,
     targets: Vec<Target>,
 }
 
 #[derive(Deserialize)]
 struct Target {
+    src_path: PathBuf,
     test: bool,
 }
 
 impl Member {
-    pub(super) fn directory(&self) -> &Path {
-        self.manifest_path.parent().unwrap_or(&self.manifest_path)
+    /// Returns the source directory of each target that has tests.
+    pub(super) fn test_directories(&self) -> impl Iterator<Item = &Path> {
+        self.targets.iter().filter(|target| target.test).filter_map(|target| target.src_path.parent())
     }
 
     pub(super) fn has_tests(&self) -> bool {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-use hyperion_vault_fixtures::prerequisite::skip;
+use hyperion_vault_fixtures::prerequisite::can_use;
 use hyperion_vault_formats::{Entries, InputFormat, OutputFormat, Program, read, write};
 
 use super::parsers::{self, output};
@@ -71,8 +71,7 @@ fn shells_read_a_dot_env() {
 
 #[test]
 fn systemd_reads_a_dot_env() {
-    if !Path::new(SYSTEMD).exists() {
-        skip("systemd");
+    if !can_use("systemd", Path::new(SYSTEMD).exists()) {
         return;
     }
     let folder = tempfile::tempdir().unwrap();

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use hyperion_vault_fixtures::prerequisite::{self, skip};
+use hyperion_vault_fixtures::prerequisite::{self, can_use};
 use hyperion_vault_fixtures::tools;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -56,8 +56,7 @@ pub(super) fn node(texts: &[String]) -> Vec<Values> {
 /// Reads each text as the `env_file` of a service. Returns `None` if the test is skipped.
 pub(super) fn compose(texts: &[String]) -> Option<Vec<Values>> {
     let compose = tools::folder().join("compose/bin/docker-compose");
-    if !compose.exists() {
-        skip("Docker Compose");
+    if !can_use("Docker Compose", compose.exists()) {
         return None;
     }
     Some(texts.chunks(SERVICES_MAX).flat_map(|texts| compose_config(&compose, texts)).collect())
@@ -87,8 +86,7 @@ fn compose_config(compose: &Path, texts: &[String]) -> Vec<Values> {
 
 /// Returns `None` if the test is skipped. An item is `None` if Java rejects the file or reads a lone surrogate.
 pub(super) fn java(files: &[Vec<u8>]) -> Option<Vec<Option<Values>>> {
-    if Command::new("javac").arg("-version").output().is_err() {
-        skip("a JDK");
+    if !can_use("a JDK", Command::new("javac").arg("-version").output().is_ok()) {
         return None;
     }
     let input = file(&files.iter().map(|bytes| STANDARD.encode(bytes) + "\n").collect::<String>());
