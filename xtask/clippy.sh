@@ -1,7 +1,11 @@
 #!/bin/sh
-# Makes every build of the workspace's crates run clippy:
+# Makes every development build of the workspace's crates run clippy:
 #
 #     export RUSTC_WORKSPACE_WRAPPER=$PWD/xtask/clippy.sh
 #
-# Lints only warn here, so that the tests still run. `cargo xtask lint` then fails on any of those warnings.
-exec clippy-driver "$@" --cap-lints=warn
+# A denied lint fails the build, and `cargo xtask lint` fails on the warnings that Cargo has kept.
+case "$*" in
+    # Clippy turns off some of the compiler's optimizations.
+    */release/deps* | */dist/deps*) exec "$@" ;;
+    *) exec clippy-driver "$@" ;;
+esac

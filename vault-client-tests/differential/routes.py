@@ -81,7 +81,8 @@ EXEMPT = {
     # OpenBao's development server has no Raft storage. ../programs runs `raft list-peers`.
     "GET sys/storage/raft/configuration",
     "GET sys/storage/raft/autopilot/state",
-    # These need Raft storage too. crates/end-to-end-tests/tests/it covers them in backup/snapshot.rs and cluster/vault_operator.rs.
+    # These need Raft storage too. The end-to-end tests cover them in backup/snapshot.rs and
+    # cluster/vault_operator.rs.
     *("GET sys/storage/raft/snapshot", "POST sys/storage/raft/snapshot", "POST sys/storage/raft/snapshot-force"),
     "POST sys/step-down",
     # Each server has its own nodes and key. ../core/test_sys_tools.py reads them from both.

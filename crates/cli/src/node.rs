@@ -4,6 +4,9 @@ pub(crate) use hyperion_vault_node_commands::{
     audit_verify, backup_recover, check, kms_check, recover, recover_admin, report_error, salvage, server,
     verify_with_identity, write_join_file,
 };
+// This dependency only passes on the feature.
+#[cfg(feature = "otlp")]
+use hyperion_vault_telemetry as _;
 
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 

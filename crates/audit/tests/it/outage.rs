@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use hyperion_vault_audit::{AuditConfig, AuditError, AuditLog, Step, verify};
-use hyperion_vault_fixtures::prerequisite::skip;
+use hyperion_vault_fixtures::prerequisite::{can_use, has};
 use hyperion_vault_fixtures::runner::run_alone;
 
 use crate::audit_fixture::{log_path, open, records};
@@ -17,8 +17,11 @@ use crate::fixture::{read_event, small_segments, with_sync_always};
 struct SmallDisk(tempfile::TempDir);
 
 impl SmallDisk {
-    /// Returns `None` if mounting is not permitted.
+    /// Reports a skip and returns `None` if mounting is not permitted.
     fn mount(kib: u32) -> Option<SmallDisk> {
+        if !has("mount") {
+            return None;
+        }
         // A new child process briefly holds the file locks of other tests, which then cannot reopen their files.
         run_alone();
         let directory = tempfile::tempdir().unwrap();
@@ -26,7 +29,8 @@ impl SmallDisk {
             .args(["-t", "tmpfs", "-o", &format!("size={kib}k"), "audit-test"])
             .arg(directory.path())
             .output();
-        mounted.is_ok_and(|output| output.status.success()).then(|| SmallDisk(directory))
+        let is_mounted = mounted.is_ok_and(|output| output.status.success());
+        can_use("permission to mount a tmpfs", is_mounted).then(|| SmallDisk(directory))
     }
 }
 
@@ -78,10 +82,7 @@ async fn fill_and_free(disk: &SmallDisk, config: AuditConfig) {
 #[tokio::test]
 async fn rejects_appends_until_disk_has_space() {
     for make in [AuditConfig::at, |path| with_sync_always(AuditConfig::at(path))] {
-        let Some(disk) = SmallDisk::mount(192) else {
-            skip("permission to mount a tmpfs");
-            return;
-        };
+        let Some(disk) = SmallDisk::mount(192) else { return };
         let path = log_path(disk.0.path());
         fill_and_free(&disk, make(path.clone())).await;
     }
@@ -89,10 +90,7 @@ async fn rejects_appends_until_disk_has_space() {
 
 #[tokio::test]
 async fn health_recovers_without_append() {
-    let Some(disk) = SmallDisk::mount(192) else {
-        skip("permission to mount a tmpfs");
-        return;
-    };
+    let Some(disk) = SmallDisk::mount(192) else { return };
     let ballast = disk.0.path().join("ballast");
     fs::write(&ballast, vec![1; 64 << 10]).unwrap();
     let log = open(&small_segments(disk.0.path()));
