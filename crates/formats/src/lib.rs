@@ -19,6 +19,7 @@ mod json;
 pub mod keys;
 mod kubernetes;
 pub mod limits;
+pub mod mask;
 pub mod merge;
 pub mod paste;
 mod properties;

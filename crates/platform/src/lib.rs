@@ -1,5 +1,6 @@
 //! What differs between Linux, macOS and Windows. The public modules have the same interface on each.
 
+mod captured;
 mod clock;
 pub mod dirs;
 mod entropy;

@@ -9,7 +9,7 @@ use signal_hook::flag::register_conditional_default;
 pub use crate::os::keyboard::Keyboard;
 pub use crate::os::stdin_peer_name;
 use crate::os::streams::INTERRUPTIONS;
-pub use crate::os::streams::{from_background, is_foreground, stdin_has_data, width};
+pub use crate::os::streams::{from_background, is_foreground, is_raw, stdin_has_data, width};
 
 /// Turn xterm's bracketed paste mode on and off.
 pub(crate) const MARK_PASTES: &[u8] = b"\x1b[?2004h";

@@ -1,13 +1,16 @@
 //! Linux and macOS.
 
+mod capture;
 pub(crate) mod command;
 pub(crate) mod files;
 mod job_control;
 pub(crate) mod keyboard;
 pub(crate) mod program;
+mod session;
 pub(crate) mod signals;
 pub(crate) mod streams;
 pub(crate) mod termination;
+mod typing;
 
 #[cfg(target_os = "linux")]
 mod linux;
@@ -24,6 +27,7 @@ use linux as system;
 #[cfg(target_os = "macos")]
 use macos as system;
 use rustix::process::{Resource, Rlimit, setrlimit};
+pub use session::lead_session_if_asked;
 pub use system::stdin_peer_name;
 pub(crate) use system::{hide_process, memory_dir};
 

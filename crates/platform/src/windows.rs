@@ -30,5 +30,11 @@ pub fn stdin_peer_name() -> Option<String> {
     None
 }
 
+/// Windows has no sessions.
+#[must_use]
+pub fn lead_session_if_asked() -> Option<std::process::ExitCode> {
+    None
+}
+
 /// Windows cannot replace a process, and its shells remove a variable that is set to nothing.
 pub(crate) fn restart_without(_names: &[std::ffi::OsString]) {}

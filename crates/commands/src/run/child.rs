@@ -1,70 +1,127 @@
 //! Starts and stops the program.
 
+use std::io;
 use std::process::ExitStatus;
 use std::time::Duration;
 
 use anyhow::Context;
-use hyperion_vault_platform::process::{self, ForwardedSignals, Program, Signal, TERMINATION_SIGNALS};
+use futures::future::join_all;
+use hyperion_vault_platform::process::{
+    self, ForwardedSignals, Program, Signal, TERMINATION_SIGNALS, Termination,
+};
 use tokio::process::Command;
 use tokio::time::sleep;
 
+use super::mask::{Mask, Relay};
 use super::{RunArgs, aws};
 use crate::failure::SpawnError;
 use crate::remote::CREDENTIAL_VARIABLES;
 use crate::sources::{Value, has_leased_aws_keys};
 
-pub(super) const WAIT_FAILED: &str = "failed to wait for the program";
+const WAIT_FAILED: &str = "failed to wait for the program";
 
-pub(super) async fn spawn(args: &RunArgs, environment: &[Value]) -> anyhow::Result<Program> {
-    let (program, rest) = args.program.split_first().context("no program specified")?;
-    let mut command = Command::from(process::command(program));
-    command.args(rest);
-    for name in CREDENTIAL_VARIABLES {
-        command.env_remove(name);
-    }
-    for Value { name, bytes, .. } in environment {
-        command.env(name, process::variable_value(bytes)?);
-    }
-    if has_leased_aws_keys(environment) {
-        aws::prefer_leased_keys(&mut command, environment).await;
-    }
-    Program::spawn(&mut command).map_err(SpawnError).with_context(|| program.to_string_lossy().into_owned())
+pub(super) struct Child {
+    program: Program,
+    /// Empty unless the output is masked.
+    relays: Vec<Relay>,
 }
 
-/// Restarts the program with a new environment, unless it already exited or a termination signal arrives meanwhile.
-pub(super) async fn restart(
-    program: &mut Program,
-    args: &RunArgs,
-    environment: &[Value],
-    signals: &mut ForwardedSignals,
-) -> anyhow::Result<Option<ExitStatus>> {
-    if program.has_exited().context(WAIT_FAILED)? {
-        return Ok(None);
-    }
-    send(program, Signal::TERM)?;
-    let mut is_terminating = false;
-    let mut stop_timeout = std::pin::pin!(sleep(Duration::from_secs(args.stop_timeout)));
-    let status = loop {
-        tokio::select! {
-            biased;
-            status = program.wait_for_group() => break status.context(WAIT_FAILED)?,
-            number = signals.next() => {
-                is_terminating |= TERMINATION_SIGNALS.contains(&number);
-                send(program, number)?;
-            }
-            () = &mut stop_timeout => {
-                send(program, Signal::KILL)?;
-                break program.ended().await.context(WAIT_FAILED)?;
-            }
+impl Child {
+    pub(super) async fn spawn(
+        args: &RunArgs,
+        environment: &[Value],
+        mask: Option<&mut Mask>,
+    ) -> anyhow::Result<Child> {
+        let (name, rest) = args.program.split_first().context("no program specified")?;
+        let mut command = Command::from(process::command(name));
+        command.args(rest);
+        for name in CREDENTIAL_VARIABLES {
+            command.env_remove(name);
         }
-    };
-    if is_terminating {
-        return Ok(Some(status));
+        for Value { name, bytes, .. } in environment {
+            command.env(name, process::variable_value(bytes)?);
+        }
+        if has_leased_aws_keys(environment) {
+            aws::prefer_leased_keys(&mut command, environment).await;
+        }
+        let child = match mask {
+            None => Program::spawn(&mut command).map(|program| Child { program, relays: Vec::new() }),
+            Some(mask) => Program::spawn_captured(command)
+                .and_then(|(program, outputs)| Ok(Child { program, relays: mask.relay(outputs)? })),
+        };
+        child.map_err(SpawnError).with_context(|| name.to_string_lossy().into_owned())
     }
-    *program = spawn(args, environment).await?;
-    Ok(None)
-}
 
-pub(super) fn send(program: &Program, number: Signal) -> anyhow::Result<()> {
-    program.signal(number).context("failed to signal the program")
+    /// Cancel-safe.
+    pub(super) async fn ended(&mut self) -> anyhow::Result<ExitStatus> {
+        self.program.ended().await.context(WAIT_FAILED)
+    }
+
+    pub(super) fn send(&self, number: Signal) -> anyhow::Result<()> {
+        self.program.signal(number).context("failed to signal the program")
+    }
+
+    /// Restarts the program with a new environment, unless it already exited or a termination signal arrives meanwhile.
+    pub(super) async fn restart(
+        &mut self,
+        args: &RunArgs,
+        environment: &[Value],
+        mask: Option<&mut Mask>,
+        signals: &mut ForwardedSignals,
+    ) -> anyhow::Result<Option<ExitStatus>> {
+        if self.program.has_exited().context(WAIT_FAILED)? {
+            return Ok(None);
+        }
+        self.send(Signal::TERM)?;
+        let mut is_terminating = false;
+        let mut stop_timeout = std::pin::pin!(sleep(Duration::from_secs(args.stop_timeout)));
+        let status = loop {
+            tokio::select! {
+                biased;
+                status = self.program.wait_for_group() => break status.context(WAIT_FAILED)?,
+                number = signals.next() => {
+                    is_terminating |= TERMINATION_SIGNALS.contains(&number);
+                    self.send(number)?;
+                }
+                () = &mut stop_timeout => {
+                    self.send(Signal::KILL)?;
+                    break self.ended().await?;
+                }
+            }
+        };
+        if is_terminating || self.flush(signals).await?.is_some() {
+            return Ok(Some(status));
+        }
+        *self = Child::spawn(args, environment, mask).await?;
+        Ok(None)
+    }
+
+    /// Passes on the last output of a program that has ended, and returns how `run` must end.
+    pub(super) async fn finish(
+        &mut self,
+        status: ExitStatus,
+        signals: &mut ForwardedSignals,
+    ) -> anyhow::Result<Termination> {
+        Ok(match self.flush(signals).await? {
+            Some(number) => Termination::Signalled { number: number.as_raw(), had_terminal: false },
+            None => Termination::from_status(status, self.program.had_terminal()),
+        })
+    }
+
+    /// Returns the signal, if one ends the wait for a slow reader.
+    async fn flush(&mut self, signals: &mut ForwardedSignals) -> anyhow::Result<Option<Signal>> {
+        let relays = std::mem::take(&mut self.relays);
+        let results = tokio::select! {
+            biased;
+            results = join_all(relays.into_iter().map(Relay::finish)) => results,
+            number = signals.next_terminating() => return Ok(Some(number)),
+        };
+        self.program.release_terminal();
+        // A reader such as `head` has all that it wants.
+        let mut errors = results.into_iter().filter_map(Result::err);
+        match errors.find(|error| error.kind() != io::ErrorKind::BrokenPipe) {
+            Some(error) => Err(error).context("failed to write the program's output"),
+            None => Ok(None),
+        }
+    }
 }

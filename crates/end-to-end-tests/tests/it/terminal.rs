@@ -34,6 +34,7 @@ mod run_cache;
 mod run_certificates;
 mod run_changes;
 mod run_files;
+mod run_mask;
 mod run_watch;
 mod running;
 mod share;

@@ -1,13 +1,16 @@
 //! The standard streams, and the signals of a terminal.
 
 use std::io::{self, BufRead};
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, BorrowedFd};
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigSet, Signal};
+use rustix::io::Errno;
 use rustix::process::getpgrp;
-use rustix::termios::{tcgetpgrp, tcgetwinsize};
+use rustix::termios::{OutputModes, tcgetattr, tcgetpgrp, tcgetwinsize};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
+
+use crate::captured::Stream;
 
 pub(crate) const INTERRUPTIONS: [i32; 4] = [SIGHUP, SIGINT, SIGQUIT, SIGTERM];
 
@@ -29,6 +32,32 @@ pub fn stdin_has_data(timeout_ms: u16) -> io::Result<bool> {
 #[must_use]
 pub fn is_foreground() -> bool {
     tcgetpgrp(io::stdin()) == Ok(getpgrp())
+}
+
+/// Whether standard error is a terminal on which a line feed does not return to the start of the line.
+#[must_use]
+pub fn is_raw() -> bool {
+    tcgetattr(io::stderr()).is_ok_and(|modes| !modes.output_modes.contains(OutputModes::OPOST))
+}
+
+pub(crate) fn write_all(stream: Stream, bytes: &[u8]) -> io::Result<()> {
+    from_background(|| match stream {
+        Stream::Output => write_waiting(io::stdout().as_fd(), bytes),
+        Stream::Error => write_waiting(io::stderr().as_fd(), bytes),
+    })
+}
+
+/// Another process that shares the stream may have made it non-blocking.
+fn write_waiting(stream: BorrowedFd<'_>, mut bytes: &[u8]) -> io::Result<()> {
+    while !bytes.is_empty() {
+        match rustix::io::write(stream, bytes) {
+            Err(Errno::AGAIN | Errno::INTR) => {
+                let _ = poll(&mut [PollFd::new(stream, PollFlags::POLLOUT)], PollTimeout::NONE);
+            }
+            written => bytes = bytes.split_at(written?).1,
+        }
+    }
+    Ok(())
 }
 
 /// Lets `work` use the terminal while a child owns it.

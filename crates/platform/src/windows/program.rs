@@ -8,6 +8,7 @@ use tokio::process::{Child, Command};
 use win32job::{ExtendedLimitInfo, Job};
 
 use super::signals::Signal;
+use crate::captured::{Captured, Stream};
 
 pub const TERMINATION_SIGNALS: [Signal; 3] = [Signal::TERM, Signal::INT, Signal::KILL];
 
@@ -29,6 +30,21 @@ impl Program {
         }
         Ok(Program { child, job: Mutex::new(Some(job)) })
     }
+
+    /// Like [`Program::spawn`], with pipes as the child's output.
+    pub fn spawn_captured(mut command: Command) -> io::Result<(Program, Vec<Captured>)> {
+        let (output, output_end) = io::pipe()?;
+        let (error, error_end) = io::pipe()?;
+        let program = Program::spawn(command.stdout(output_end).stderr(error_end))?;
+        let captured = vec![
+            Captured { source: Box::new(output), destination: Stream::Output },
+            Captured { source: Box::new(error), destination: Stream::Error },
+        ];
+        Ok((program, captured))
+    }
+
+    /// The child shares the console, so there is nothing to restore.
+    pub fn release_terminal(&mut self) {}
 
     pub async fn ended(&mut self) -> io::Result<ExitStatus> {
         self.child.wait().await

@@ -1,11 +1,13 @@
 //! The standard streams and the console.
 
-use std::io::{self, BufRead};
+use std::io::{self, BufRead, Write};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
 use signal_hook::consts::SIGINT;
+
+use crate::captured::Stream;
 
 pub(crate) const INTERRUPTIONS: [i32; 1] = [SIGINT];
 
@@ -20,6 +22,21 @@ pub fn stdin_has_data(timeout_ms: u16) -> io::Result<bool> {
     let peek = move || sender.send(io::stdin().lock().fill_buf().map(|bytes| !bytes.is_empty()));
     thread::Builder::new().name("standard-input".to_owned()).spawn(peek)?;
     receiver.recv_timeout(Duration::from_millis(timeout_ms.into())).unwrap_or(Ok(false))
+}
+
+pub(crate) fn write_all(stream: Stream, bytes: &[u8]) -> io::Result<()> {
+    // A console refuses anything but UTF-8. The standard library completes a character that two writes share.
+    let write = |mut target: Box<dyn Write>| target.write_all(bytes).and_then(|()| target.flush());
+    match stream {
+        Stream::Output => write(Box::new(io::stdout())),
+        Stream::Error => write(Box::new(io::stderr())),
+    }
+}
+
+/// A console always returns to the start of a new line.
+#[must_use]
+pub fn is_raw() -> bool {
+    false
 }
 
 /// A console has no background processes.

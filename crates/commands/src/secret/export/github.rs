@@ -5,15 +5,16 @@ use std::path::PathBuf;
 
 use anyhow::{Context, ensure};
 use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_formats::mask::maskable_parts;
 use hyperion_vault_platform::{OsEntropy, private};
 use zeroize::Zeroizing;
 
 use crate::input::variable;
 use crate::output;
 use crate::project::is_restricted;
-use crate::sources::Value;
+use crate::sources::{Value, unmasked_note};
 
-/// Sets no variable unless all are valid and masked.
+/// Sets no variable unless all are valid, and the runner has been told what to mask.
 pub(super) fn export(values: &[Value]) -> anyhow::Result<()> {
     let path =
         variable("GITHUB_ENV").context("GITHUB_ENV is not set; this format works only in GitHub Actions")?;
@@ -30,7 +31,10 @@ pub(super) fn export(values: &[Value]) -> anyhow::Result<()> {
         assignments.extend([&value.name, "<<", &delimiter, "\n", text, "\n", &delimiter, "\n"]);
     }
     let mut file = private::append(&path).with_context(|| path.display().to_string())?;
-    output::secret(Zeroizing::new(masks.concat()).as_bytes())?;
+    output::secret(&Zeroizing::new(masks.concat()))?;
+    if let Some(note) = unmasked_note(values) {
+        output::report_error(&note);
+    }
     file.write_all(Zeroizing::new(assignments.concat()).as_bytes())
         .with_context(|| path.display().to_string())
 }
@@ -45,11 +49,10 @@ fn checked_text(value: &Value) -> anyhow::Result<&str> {
     text.with_context(|| format!("{} is not text; save it to a file with `secret get`", value.describe()))
 }
 
-/// Returns the pieces of one command for each line, because the runner masks its log line by line.
-fn mask_commands(text: &str) -> impl Iterator<Item = &str> {
-    let lines = text.split(['\r', '\n']).map(str::trim).filter(|line| !line.is_empty());
-    lines.flat_map(|line| {
-        let escaped = line.split('%').flat_map(|piece| ["%25", piece]).skip(1);
-        ["::add-mask::"].into_iter().chain(escaped).chain(["\n"])
+/// Returns the pieces of one command for each part. The runner masks its log line by line, and adds the encodings itself.
+fn mask_commands(text: &str) -> impl Iterator<Item = &[u8]> {
+    maskable_parts(text.as_bytes()).flat_map(|part| {
+        let escaped = part.split(|byte| *byte == b'%').flat_map(|piece| ["%25".as_bytes(), piece]).skip(1);
+        ["::add-mask::".as_bytes()].into_iter().chain(escaped).chain(["\n".as_bytes()])
     })
 }

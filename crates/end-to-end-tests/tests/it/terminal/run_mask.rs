@@ -1,0 +1,112 @@
+//! `run --mask` with pipes, files and terminals.
+
+use std::fs;
+use std::process::Stdio;
+
+use super::program::{signal, start, wait_for_text};
+use super::running::Running;
+use super::{VALUE, command, expect_code, run, run_piped, shell_in_pty, shell_line};
+use crate::vault::{ADMIN, Vault};
+
+fn vault_with_value() -> Vault {
+    let vault = Vault::start(&[]);
+    run_piped(&vault, &["secret", "put", "a"], VALUE);
+    vault
+}
+
+fn masked(script: &str) -> [&str; 8] {
+    ["run", "--mask", "--env", "KEY=a", "--", "sh", "-c", script]
+}
+
+#[tokio::test]
+async fn masks_both_streams_and_keeps_statuses_and_signals() {
+    let vault = vault_with_value();
+    run_piped(&vault, &["secret", "put", "level"], "info");
+    run_piped(&vault, &["secret", "put", "file"], "what the file holds");
+    let script = r#"echo "$LEVEL: $KEY"; cat "$FILE" >&2; printf %s "$KEY" | base64 -w 20
+        printf %s "${KEY% to see}"; sleep 0.1; printf ' to see\n\377the val'; exit 7"#;
+    let options = ["--env", "LEVEL=level", "--file", "FILE=file"];
+    let output = run(&vault, &[&masked(script)[..2], &options[..], &masked(script)[2..]].concat());
+    expect_code(&output, 7, "ordinary word: LEVEL\n***");
+    assert_eq!(output.stdout, b"info: ***\n***\n***\n***\n***\n\xffthe val");
+    expect_code(&run(&vault, &["run", "--mask", "--no-mask", "--env", "KEY=a", "--", "printenv"]), 0, VALUE);
+    expect_code(&run(&vault, &["run", "--mask", "--env", "KEY=a", "--", "/no/program"]), 127, "/no/program");
+
+    let mut endless = command(&vault, &masked("exec yes")).stdout(Stdio::piped()).spawn().unwrap();
+    drop(endless.stdout.take());
+    assert_eq!(endless.wait().unwrap().code(), Some(141));
+    let full = fs::File::options().write(true).open("/dev/full").unwrap();
+    let lost = command(&vault, &masked("echo lost")).stdout(full).output().unwrap();
+    expect_code(&lost, 1, "failed to write the program's output");
+
+    // The prompt ends in the first letter of the value, and a descendant keeps the pipe open.
+    let script = "trap 'echo \"; bye $KEY\"; exit 3' HUP; sleep 5 & printf 'press t'; wait";
+    let mut child = start(&vault, &["--mask"], script);
+    let out = vault.home().join("out");
+    wait_for_text(&out, "press t").await;
+    signal(&child, "HUP");
+    assert_eq!(child.wait().unwrap().code(), Some(3));
+    assert_eq!(fs::read_to_string(out).unwrap(), "press t; bye ***\n");
+}
+
+#[tokio::test]
+async fn masks_old_and_new_values_after_a_change() {
+    let vault = vault_with_value();
+    let options = "--mask --env KEY=a --on-rotate restart --settle 1s";
+    let state = "$KEY, $(echo $KEY >> seen; head -n 1 seen), ${#KEY}";
+    let restarted = Running::start(&vault, ADMIN, options, state).await;
+    let options = "--mask --env KEY=a --file FILE=a --on-rotate signal:HUP --settle 1s";
+    let signalled = Running::start(&vault, ADMIN, options, "$KEY, $(cat $FILE), $(wc -c < $FILE)").await;
+    run_piped(&vault, &["secret", "put", "a"], "its successor");
+    for running in [restarted, signalled] {
+        assert_eq!(running.states(2).await, ["***, ***, 31", "***, ***, 13"]);
+    }
+}
+
+#[test]
+fn an_interactive_program_gets_a_terminal_of_its_own() {
+    let vault = vault_with_value();
+    let shell = shell_line(&["run", "--mask", "--env", "KEY=a", "--", "bash", "--norc"]);
+    let line = format!(
+        "stty rows 31 cols 97; modes=$(stty -g); OUTER=$(tty) PS1='ready> ' {shell}; echo \"status $?\"
+        [ \"$modes\" = \"$(stty -g)\" ] && echo restored"
+    );
+    let (_, screen) = shell_in_pty(
+        &vault,
+        &line,
+        &[
+            ("ready> ", "echo \"[$KEY]\" > /dev/tty; stty size"),
+            ("31 97", "stty -F $OUTER cols 64; until stty size | grep '31 6[4]'; do sleep 0.05; done"),
+            ("31 64", "sh -c 'echo a$((1))sleep; exec sleep 20'"),
+            ("a1sleep", "\u{1a}"),
+            ("Stopped", "echo re$((1))sumed; fg"),
+            ("re1sumed", "\u{3}"),
+            ("ready> ", "exit 7"),
+        ],
+    );
+    assert!(["[***]", "status 7", "restored"].iter().all(|text| screen.contains(text)), "{screen}");
+    assert!(!screen.contains(VALUE) && !screen.contains("no job control"), "{screen}");
+}
+
+#[test]
+fn keys_suspend_and_interrupt_a_masked_program() {
+    let vault = vault_with_value();
+    let run = shell_line(&masked("echo begun; read word; echo \"got $word $KEY\"; exec sleep 20"));
+    fs::write(vault.home().join("script"), format!("{run}\necho DEPLOYING\n")).unwrap();
+    let keys = [
+        ("ready> ", "bash script"),
+        ("begun", "\u{1a}"),
+        ("Stopped", "fg"),
+        ("bash script", "it"),
+        (" ***", "\u{3}"),
+        ("ready> ", "exit"),
+    ];
+    let (_, screen) = shell_in_pty(&vault, "PS1='ready> ' bash --norc", &keys);
+    assert!(screen.contains(" ***\r\n") && !screen.contains("DEPLOYING"), "{screen}");
+
+    let piped = shell_line(&masked("test -t 1 && ! test -t 0 && echo \"on a terminal $KEY\""));
+    let (code, screen) = shell_in_pty(&vault, &format!("true | {piped}"), &[]);
+    assert_eq!((code, screen.as_str()), (Some(0), "on a terminal ***\r\n"));
+    let missing = shell_line(&["run", "--mask", "--env", "KEY=a", "--", "/no/program"]);
+    assert_eq!(shell_in_pty(&vault, &missing, &[]).0, Some(127));
+}

@@ -1,0 +1,136 @@
+//! Which values are masked, and the forms in which programs print them.
+
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE};
+use percent_encoding::percent_decode;
+use zeroize::Zeroizing;
+
+use super::is_line_break;
+
+/// Shorter text occurs in output by chance. Masking it would garble the output, and show what the value is.
+pub const MASKED_BYTES_MIN: usize = 6;
+/// Longer values are masked only as they are, because each encoding multiplies the size of the automaton.
+const ENCODED_BYTES_MAX: usize = 16 * 1024;
+/// Usual settings, in any case.
+const ORDINARY: [&str; 15] = [
+    "0.0.0.0",
+    "127.0.0.1",
+    "critical",
+    "default",
+    "development",
+    "disabled",
+    "enabled",
+    "localhost",
+    "notice",
+    "preview",
+    "production",
+    "staging",
+    "testing",
+    "verbose",
+    "warning",
+];
+/// The punctuation that URL encoders leave alone: RFC 3986, Python's `quote`, JavaScript's `encodeURIComponent`, HTML
+/// forms, PHP's `urlencode`, and the strictest.
+const URL_PUNCTUATION: [&[u8]; 6] = [b"-._~", b"-._~/", b"-._~!*'()", b"-._*", b"-._", b""];
+
+type Form = Zeroizing<Vec<u8>>;
+
+/// Returns the parts of a value to mask: each line, and the password of a URL. There are none if the value is too short
+/// or too ordinary.
+pub fn maskable_parts(value: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let lines = value.split(|byte| is_line_break(*byte)).map(<[u8]>::trim_ascii);
+    lines.chain(url_password(value)).filter(|part| is_maskable(part))
+}
+
+fn is_maskable(text: &[u8]) -> bool {
+    text.len() >= MASKED_BYTES_MIN && !ORDINARY.iter().any(|word| text.eq_ignore_ascii_case(word.as_bytes()))
+}
+
+fn url_password(value: &[u8]) -> Option<&[u8]> {
+    let (_, rest) = std::str::from_utf8(value).ok()?.split_once("://")?;
+    let authority = rest.split(|character: char| character == '/' || character.is_whitespace()).next()?;
+    let (_, password) = authority.rsplit_once('@')?.0.split_once(':')?;
+    Some(password.as_bytes())
+}
+
+/// Returns the patterns for a value, without line breaks.
+pub(super) fn of(value: &[u8]) -> Vec<Form> {
+    let mut forms: Vec<_> = maskable_parts(value).map(|part| Form::new(part.to_vec())).collect();
+    if forms.is_empty() {
+        return forms;
+    }
+    let password = url_password(value).map(|password| Form::new(percent_decode(password).collect()));
+    let password = password.as_ref().map(|password| password.as_slice());
+    for text in password.filter(|password| is_maskable(password)).into_iter().chain([value.trim_ascii()]) {
+        forms.push(Form::new(text.to_vec()));
+        if text.len() <= ENCODED_BYTES_MAX {
+            forms.extend(base64(text).into_iter().chain(urls(text)).chain(quoted(text)));
+            forms.extend([hex::encode(text), hex::encode_upper(text)].map(form));
+        }
+    }
+    forms.iter_mut().for_each(|form| form.retain(|byte| !is_line_break(*byte)));
+    forms.retain(|form| form.len() >= MASKED_BYTES_MIN);
+    forms
+}
+
+fn form(text: String) -> Form {
+    Form::new(text.into_bytes())
+}
+
+/// The encoding depends on the value's offset in the encoded data. A character that also has bits of a neighbouring
+/// byte is left out, unless the data ends with the value.
+fn base64(value: &[u8]) -> Vec<Form> {
+    let mut forms = Vec::new();
+    for offset in 0..3 {
+        let data = Form::new([vec![0; offset].as_slice(), value].concat());
+        let start = (offset * 8).div_ceil(6);
+        let end = data.len() * 8 / 6;
+        for encoded in [STANDARD.encode(&data), URL_SAFE.encode(&data)].map(form) {
+            let parts = [encoded.get(start..end), encoded.get(start..)];
+            forms.extend(parts.into_iter().flatten().map(|part| Form::new(part.to_vec())));
+        }
+    }
+    forms
+}
+
+fn urls(value: &[u8]) -> Vec<Form> {
+    let mut forms = Vec::new();
+    for punctuation in URL_PUNCTUATION {
+        for (is_lowercase, has_plus) in [(false, false), (false, true), (true, false), (true, true)] {
+            let mut encoded = Form::new(Vec::with_capacity(value.len() * 3));
+            for byte in value {
+                match byte {
+                    _ if byte.is_ascii_alphanumeric() || punctuation.contains(byte) => encoded.push(*byte),
+                    b' ' if has_plus => encoded.push(b'+'),
+                    _ if is_lowercase => encoded.extend(format!("%{byte:02x}").bytes()),
+                    _ => encoded.extend(format!("%{byte:02X}").bytes()),
+                }
+            }
+            forms.push(encoded);
+        }
+    }
+    forms
+}
+
+/// The value inside a JSON string as JavaScript, Python, PHP and Go write it, and in the trace of a shell.
+fn quoted(value: &[u8]) -> Vec<Form> {
+    let Ok(text) = std::str::from_utf8(value) else { return Vec::new() };
+    let string = Zeroizing::new(serde_json::to_string(text).unwrap_or_default());
+    let json = string.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or_default();
+    let ascii = with_unicode_escapes(json, |character| !character.is_ascii());
+    let html = with_unicode_escapes(json, |character| "<>&\u{2028}\u{2029}".contains(character));
+    let slashes = ascii.replace('/', "\\/");
+    Vec::from([json.to_owned(), ascii, slashes, html, text.replace('\'', "'\\''")].map(form))
+}
+
+fn with_unicode_escapes(text: &str, is_escaped: fn(char) -> bool) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        if is_escaped(character) {
+            escaped.extend(character.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")));
+        } else {
+            escaped.push(character);
+        }
+    }
+    escaped
+}
