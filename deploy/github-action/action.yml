@@ -7,9 +7,12 @@ inputs:
   role:
     description: The login role, as created by `hyperion-vault setup github`.
     required: true
+  project:
+    description: The name or full path of a project. Set it together with `environment`.
+  environment:
+    description: The environment of the project, which gets the same values as with `hyperion-vault run`.
   secrets:
-    description: Folders or maps, one per line. Later ones override earlier ones.
-    required: true
+    description: Folders or maps, one per line, in place of an environment or on top of it. Later ones override earlier ones.
   mount:
     description: The path of the auth method.
     default: github
@@ -29,6 +32,8 @@ runs:
       env:
         INPUT_ADDRESS: ${{ inputs.address }}
         INPUT_ROLE: ${{ inputs.role }}
+        INPUT_PROJECT: ${{ inputs.project }}
+        INPUT_ENVIRONMENT: ${{ inputs.environment }}
         INPUT_SECRETS: ${{ inputs.secrets }}
         INPUT_MOUNT: ${{ inputs.mount }}
         INPUT_AUDIENCE: ${{ inputs.audience }}

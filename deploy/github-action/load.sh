@@ -7,12 +7,17 @@ fail() {
   exit 1
 }
 
-layers=()
+sources=()
+if [[ -n ${INPUT_PROJECT-}${INPUT_ENVIRONMENT-} ]]; then
+  [[ -n ${INPUT_PROJECT-} && -n ${INPUT_ENVIRONMENT-} ]] || fail "set the inputs project and environment together"
+  sources+=("--in=$INPUT_PROJECT" "--environment=$INPUT_ENVIRONMENT")
+fi
 while read -r layer; do
-  [[ -z $layer ]] || layers+=("--layer=$layer")
+  [[ -z $layer ]] || sources+=("--layer=$layer")
 done <<<"${INPUT_SECRETS//$'\r'/}"
 # The runner does not enforce required inputs.
-[[ -n $INPUT_ADDRESS && -n $INPUT_ROLE && ${#layers[@]} -gt 0 ]] || fail "the inputs address, role and secrets are required"
+[[ -n $INPUT_ADDRESS && -n $INPUT_ROLE && ${#sources[@]} -gt 0 ]] ||
+  fail "the inputs address, role and either environment or secrets are required"
 [[ -n ${ACTIONS_ID_TOKEN_REQUEST_URL-} ]] || fail "the job has no identity; add 'id-token: write' to its permissions"
 
 client=hyperion-vault
@@ -44,4 +49,4 @@ end_login() {
   rm -rf "$XDG_CONFIG_HOME"
 }
 trap end_login EXIT
-"$client" secret export --vault job --format github-env "${layers[@]}"
+"$client" secret export --vault job --format github-env "${sources[@]}"

@@ -8,6 +8,7 @@ mod lifetime;
 mod recipe;
 mod snippet;
 mod source;
+mod trigger;
 
 use std::sync::Arc;
 
@@ -108,16 +109,24 @@ impl Setup {
             run.created
                 .push(format!("the role {}, which can read {} and its folder", role.name, source.name));
         }
-        let (instructions, snippet) = snippet::for_answers(answers, &source.name, self.logins.client_setup());
+        let (instructions, snippet) =
+            snippet::for_answers(answers, snippet::Source::Folder(&source.name), self.logins.client_setup());
         let instructions = source.warning + &run.describe_limit(answers)? + &instructions;
         Ok(SetupResult { created: run.created, instructions, snippet: run.remarks + &snippet })
     }
 }
 
 impl Answers {
-    /// Returns the result of a setup that was carried out elsewhere.
-    pub(crate) fn result(&self, created: Vec<String>, clients: &ClientSetup) -> SetupResult {
-        let (instructions, snippet) = snippet::for_answers(self, self.get("folder"), clients);
+    /// Returns the result of the setup of a project's login, which was carried out elsewhere.
+    pub(crate) fn result(
+        &self,
+        created: Vec<String>,
+        project: &str,
+        environment: &str,
+        clients: &ClientSetup,
+    ) -> SetupResult {
+        let source = snippet::Source::Environment { project, name: environment };
+        let (instructions, snippet) = snippet::for_answers(self, source, clients);
         SetupResult { created, instructions, snippet }
     }
 

@@ -45,7 +45,8 @@ impl Question {
     pub fn is_for_owners(&self) -> bool {
         let workload = ["repository", "project", "namespace", "service_account"];
         workload.contains(&self.key)
-            || [BRANCH.key, TAG.key, PULL_REQUESTS.key, VAULT_URL.key, PATH.key].contains(&self.key)
+            || [BRANCH.key, TAG.key, PULL_REQUESTS.key, WORKFLOW_RUN.key, VAULT_URL.key, PATH.key]
+                .contains(&self.key)
     }
 
     const fn or(self, default: &'static str) -> Question {
@@ -98,6 +99,13 @@ pub const PULL_REQUESTS: Question = required(
     "In place of a branch: the jobs of all pull requests, whose code nobody has reviewed yet",
 )
 .or("");
+pub const WORKFLOW_RUN: Question = required(
+    "workflow_run",
+    Word,
+    "Workflow file",
+    "To deploy by workflow_run once another workflow has passed: the file that deploys, such as deploy.yml. Only it can log in",
+)
+.or("");
 /// Asked only for a project's login.
 pub const PREVIEW_TTL: Question = required(
     "preview_ttl",
@@ -116,6 +124,7 @@ const GITHUB: &[Question] = &[
     BRANCH,
     TAG,
     PULL_REQUESTS,
+    WORKFLOW_RUN,
     ROLE,
     LOGIN_ROLE,
     FOLDER,

@@ -89,6 +89,13 @@ pub(crate) const NEEDS: &[Need] = &[
         "crates/end-to-end-tests/tests/oidc-provider/package-lock.json",
         "the OIDC login tests",
     ),
+    // Version 4.75 does not start on Node.js 20.
+    NPM.tool(
+        "gitlab-ci-local",
+        "crates/end-to-end-tests/tests/gitlab-ci-local/package-lock.json",
+        "the test of the printed GitLab jobs",
+    ),
+    debian("rsync", "rsync", "the test of the printed GitLab jobs"),
     VAULT_CLIENTS,
     NODE_VAULT,
 ];

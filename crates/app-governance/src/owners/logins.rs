@@ -84,8 +84,10 @@ impl Owners {
         let inherited = self.replica.change_all(plan, audit).await?;
         let created = vec![format!("the login role {mount}/{name}")];
         let clients = self.logins.client_setup();
-        let Some(inherited) = inherited else { return Ok(answers.result(created, clients)) };
         let (project, _) = answers.get("folder").rsplit_once('/').unwrap_or_default();
+        let Some(inherited) = inherited else {
+            return Ok(answers.result(created, project, new.environment, clients));
+        };
         let mut result = answers.preview_result(created, project, new.environment, clients);
         let warning = format!(
             "Whoever can push a branch and request its merge can now read {}. ",

@@ -7,7 +7,7 @@ use hyperion_vault_core::setup::Style::Word;
 use hyperion_vault_core::setup::{FOLDER, LOGIN_ROLE, Provider, ROLE};
 use zeroize::Zeroizing;
 
-use super::jobs::short_ref;
+use super::jobs::{WORKFLOWS_FOLDER, short_ref};
 
 /// Validated answers to the questions of one setup.
 pub struct Answers {
@@ -106,6 +106,15 @@ fn normalize<'a>(key: &str, answer: &'a str) -> Result<&'a str, AppError> {
             "false" | "" => Ok(""),
             _ => invalid("true or false"),
         },
+        "workflow_run" if !answer.is_empty() => {
+            let file = answer.strip_prefix(WORKFLOWS_FOLDER).unwrap_or(answer);
+            let is_file = !file.contains('/') && (file.ends_with(".yml") || file.ends_with(".yaml"));
+            if is_file {
+                Ok(file)
+            } else {
+                invalid("the file of the workflow that deploys, such as deploy.yml")
+            }
+        }
         "folder" => Ok(answer.strip_prefix("/secret/").unwrap_or(answer)),
         _ => Ok(answer),
     }

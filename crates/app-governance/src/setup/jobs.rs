@@ -1,10 +1,12 @@
 //! Which CI jobs a login admits, and the claims that tell them from all others.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_core::setup::{BRANCH, PULL_REQUESTS, TAG};
+use hyperion_vault_core::setup::{BRANCH, PULL_REQUESTS, TAG, WORKFLOW_RUN};
 
 use super::Answers;
+use super::answers::is_word;
 
+pub(super) const WORKFLOWS_FOLDER: &str = ".github/workflows/";
 const DEFAULT_BRANCH: &str = "main";
 /// Leaves out `parent_pipeline`, because the child pipelines of a merge request and of its branch have the same claims.
 const GITLAB_BRANCH_SOURCES: [&str; 8] =
@@ -16,6 +18,11 @@ pub(super) enum Jobs<'a> {
     Branch(&'a str),
     Tag(&'a str),
     PullRequests,
+    /// One GitHub workflow of the default branch, which the end of another workflow may start.
+    WorkflowRun {
+        branch: &'a str,
+        file: &'a str,
+    },
 }
 
 /// Each claim with the values that it may have.
@@ -23,11 +30,12 @@ type Claims = Vec<(&'static str, Vec<String>)>;
 
 impl Answers {
     pub(super) fn jobs(&self) -> Jobs<'_> {
-        match (self.get(BRANCH.key), self.get(TAG.key)) {
+        let branch = if self.is_given(BRANCH.key) { self.get(BRANCH.key) } else { DEFAULT_BRANCH };
+        match (self.get(TAG.key), self.get(WORKFLOW_RUN.key)) {
             _ if self.is_given(PULL_REQUESTS.key) => Jobs::PullRequests,
-            ("", "") => Jobs::Branch(DEFAULT_BRANCH),
-            ("", tag) => Jobs::Tag(tag),
-            (branch, _) => Jobs::Branch(branch),
+            ("", "") => Jobs::Branch(branch),
+            ("", file) => Jobs::WorkflowRun { branch, file },
+            (tag, _) => Jobs::Tag(tag),
         }
     }
 
@@ -35,6 +43,14 @@ impl Answers {
         if [BRANCH, TAG, PULL_REQUESTS].iter().filter(|question| self.is_given(question.key)).count() > 1 {
             return Err(AppError::Invalid(
                 "a login is for a branch, for a tag, or for pull requests and their previews; set up one for each"
+                    .to_owned(),
+            ));
+        }
+        if self.is_given(WORKFLOW_RUN.key)
+            && !matches!(self.jobs(), Jobs::WorkflowRun { branch, .. } if is_word(branch))
+        {
+            return Err(AppError::Invalid(
+                "GitHub runs workflow_run only on the default branch; name that branch, and no pattern, tag or pull requests"
                     .to_owned(),
             ));
         }
@@ -49,6 +65,9 @@ impl Jobs<'_> {
 
     /// The ref alone is not enough: it is a branch for `pull_request_target`, which a fork can trigger, and for a pull
     /// request that was merged.
+    ///
+    /// The claims of `workflow_run` do not say whose run came before it, and repositories use that event to handle the
+    /// results of forks. So only one workflow may log in, and its printed job checks the earlier run.
     pub(super) fn at_github(self, repository: &str) -> Claims {
         let (git_ref, events): (_, &[&str]) = match self {
             Jobs::Branch(name) => {
@@ -56,10 +75,18 @@ impl Jobs<'_> {
             }
             Jobs::Tag(name) => (Some(format!("refs/tags/{name}")), &["push", "release", "workflow_dispatch"]),
             Jobs::PullRequests => (None, &["pull_request"]),
+            Jobs::WorkflowRun { branch, .. } => (
+                Some(format!("refs/heads/{branch}")),
+                &["push", "schedule", "workflow_dispatch", "workflow_run"],
+            ),
         };
         let mut claims = vec![claim("repository", &[repository])];
         claims.extend(git_ref.map(|git_ref| claim("ref", &[&git_ref])));
         claims.push(claim("event_name", events));
+        if let Jobs::WorkflowRun { branch, file } = self {
+            let workflow = format!("{repository}/{WORKFLOWS_FOLDER}{file}@refs/heads/{branch}");
+            claims.push(claim("workflow_ref", &[&workflow]));
+        }
         claims
     }
 
@@ -68,7 +95,7 @@ impl Jobs<'_> {
     pub(super) fn at_gitlab(self, project: &str) -> Claims {
         let project = claim("project_path", &[project]);
         let (kind, name) = match self {
-            Jobs::Branch(name) => ("branch", name),
+            Jobs::Branch(name) | Jobs::WorkflowRun { branch: name, .. } => ("branch", name),
             Jobs::Tag(name) => ("tag", name),
             Jobs::PullRequests => return vec![project, claim("pipeline_source", &["merge_request_event"])],
         };

@@ -6,6 +6,7 @@ use hyperion_vault_core::shell::ShellCommand;
 
 use super::jobs::Jobs;
 use super::recipe::{POD_AUDIENCE, redirect_uris};
+use super::trigger::Trigger;
 use super::{Answers, Provider};
 
 /// There is no public download, so the user must name a release.
@@ -22,16 +23,13 @@ const RUNNERS_REFUSED: &str = " Warning: hosted runners have no fixed address, s
 /// when the shell exits, without changing the job's result.
 const REVOKE_ON_EXIT: &str = "trap 'hyperion-vault write auth/token/revoke-self || true' EXIT";
 
-/// The job of a fork gets no ID token, and would fail.
-const UNLESS_FORK: &str = "\nif: github.event.pull_request.head.repo.full_name == github.repository";
-const IF_MERGE_REQUEST: &str = "\nrules:\n  - if: $CI_PIPELINE_SOURCE == \"merge_request_event\"";
-const IF_PROTECTED_TAG: &str = "\nrules:\n  - if: $CI_COMMIT_TAG && $CI_COMMIT_REF_PROTECTED == \"true\"";
 const GITHUB_PREVIEW_EVENTS: &str = "on:
   pull_request:
     types: [opened, reopened, synchronize, closed]
 concurrency: ${{ github.workflow }}-${{ github.event.number }}
 ";
-/// GitLab stops the environment when its merge request is merged or closed. The branch may be gone by then.
+/// GitLab stops the environment when its merge request is merged or closed. The branch may be gone by then, and so may
+/// the artifacts of other jobs.
 const GITLAB_PREVIEW_JOBS: &str = "preview:
   extends: .preview
   environment:
@@ -39,6 +37,7 @@ const GITLAB_PREVIEW_JOBS: &str = "preview:
     on_stop: delete-preview
 delete-preview:
   extends: .preview
+  needs: []
   when: manual
   allow_failure: true
   variables:
@@ -49,16 +48,33 @@ delete-preview:
     action: stop
 ";
 
+/// What a workload reads.
+#[derive(Clone, Copy)]
+pub(super) enum Source<'a> {
+    Folder(&'a str),
+    Environment { project: &'a str, name: &'a str },
+}
+
+impl<'a> Source<'a> {
+    /// Returns the options of `run` that select it.
+    fn options(self) -> Vec<(&'static str, &'a str)> {
+        match self {
+            Source::Folder(folder) => vec![("--all", folder)],
+            Source::Environment { project, name } => vec![("--in", project), ("-e", name)],
+        }
+    }
+}
+
 /// Returns the instructions and the snippet.
-pub(super) fn for_answers(answers: &Answers, folder: &str, clients: &ClientSetup) -> (String, String) {
+pub(super) fn for_answers(answers: &Answers, source: Source<'_>, clients: &ClientSetup) -> (String, String) {
     let [url, path, role] = ["vault_url", "path", "login_role"].map(|key| answers.get(key));
     let ca = clients.ca_fingerprint();
     let login = login_command(if url.is_empty() { "URL" } else { url }, ca);
     match answers.provider() {
-        Provider::GitHub | Provider::GitLab => deployment(answers, folder, clients),
+        Provider::GitHub | Provider::GitLab => deployment(answers, source, clients),
         Provider::Kubernetes => (
             "Add this to the pod's spec. Its image needs hyperion-vault. Replace IMAGE and ./app with your own.".to_owned(),
-            pod(answers.get("service_account"), [url, path, role, folder], ca),
+            pod(answers.get("service_account"), [url, path, role], source, ca),
         ),
         Provider::Ldap => (
             "The directory has found the sample user. People sign in to the web UI, or with this command.".to_owned(),
@@ -72,30 +88,26 @@ pub(super) fn for_answers(answers: &Answers, folder: &str, clients: &ClientSetup
 }
 
 /// What a CI job does once it has logged in, and when it runs.
-#[derive(Default)]
 struct Task {
     name: &'static str,
     script: String,
     /// Lines of YAML, each after a line break.
     variables: String,
-    /// Further keys of the job, in the same form.
-    keys: &'static str,
+    trigger: Trigger,
 }
 
-fn deployment(answers: &Answers, folder: &str, clients: &ClientSetup) -> (String, String) {
-    let (place, keys) = match (answers.provider(), answers.jobs()) {
-        (Provider::GitHub, Jobs::Branch(_)) => ("a workflow", ""),
-        (Provider::GitHub, Jobs::Tag(_)) => {
-            ("a workflow that runs when such a tag is pushed or released", "")
-        }
-        (Provider::GitHub, Jobs::PullRequests) => ("a workflow that runs on pull_request", UNLESS_FORK),
-        (_, Jobs::Branch(_)) => (".gitlab-ci.yml", ""),
-        (_, Jobs::Tag(_)) => (".gitlab-ci.yml", IF_PROTECTED_TAG),
-        (_, Jobs::PullRequests) => (".gitlab-ci.yml", IF_MERGE_REQUEST),
+fn deployment(answers: &Answers, source: Source<'_>, clients: &ClientSetup) -> (String, String) {
+    let run = source
+        .options()
+        .into_iter()
+        .fold(ShellCommand::new("run"), |run, (option, value)| run.option(option, value));
+    let task = Task {
+        name: "deploy",
+        script: run.literal("-- ./deploy").to_string(),
+        variables: String::new(),
+        trigger: Trigger::new(answers.provider(), answers.jobs()),
     };
-    let script = ShellCommand::new("run").option("--all", folder).literal("-- ./deploy").to_string();
-    let (notes, job) = job(answers, &Task { name: "deploy", script, keys, ..Task::default() }, clients);
-    (format!("Add this job to {place}. {notes}"), job)
+    job(answers, &task, clients)
 }
 
 /// Returns the instructions and the snippet for jobs that create, use and delete their previews.
@@ -112,23 +124,22 @@ pub(super) fn for_previews(
         command("env create").literal(r#""$PREVIEW""#),
         command("run").literal(r#"-e "$PREVIEW" -- ./deploy"#),
     );
-    let task = |name: &str, action: &str, keys| Task {
-        name: "preview",
-        script,
-        variables: format!("\nPREVIEW: \"{environment}/{name}\"\nPREVIEW_ACTION: {action}"),
-        keys,
-    };
+    let variables =
+        |name: &str, action: &str| format!("\nPREVIEW: \"{environment}/{name}\"\nPREVIEW_ACTION: {action}");
+    let mut trigger = Trigger::new(answers.provider(), Jobs::PullRequests);
     if answers.provider() == Provider::GitHub {
-        let task = task("pr-${{ github.event.number }}", "${{ github.event.action }}", UNLESS_FORK);
-        let (notes, job) = job(answers, &task, clients);
-        return (format!("Save this as a workflow. {notes}"), format!("{GITHUB_PREVIEW_EVENTS}{job}"));
+        trigger.instructions = "Save this as a workflow.".to_owned();
+        trigger.header = GITHUB_PREVIEW_EVENTS.to_owned();
+        let variables = variables("pr-${{ github.event.number }}", "${{ github.event.action }}");
+        return job(answers, &Task { name: "preview", script, variables, trigger }, clients);
     }
-    let template = Task { name: ".preview", ..task("$CI_COMMIT_REF_SLUG", "opened", IF_MERGE_REQUEST) };
-    let (notes, job) = job(answers, &template, clients);
-    (format!("Add these jobs to .gitlab-ci.yml. {notes}"), job + GITLAB_PREVIEW_JOBS)
+    let variables = variables("$CI_COMMIT_REF_SLUG", "opened");
+    let (instructions, template) =
+        job(answers, &Task { name: ".preview", script, variables, trigger }, clients);
+    (instructions, template + GITLAB_PREVIEW_JOBS)
 }
 
-/// Returns the notes on a job, and the job.
+/// Returns the instructions and the snippet.
 fn job(answers: &Answers, task: &Task, clients: &ClientSetup) -> (String, String) {
     let [url, path, role] = ["vault_url", "path", "login_role"].map(|key| answers.get(key));
     let login = ShellCommand::new("write")
@@ -152,11 +163,14 @@ fn job(answers: &Answers, task: &Task, clients: &ClientSetup) -> (String, String
     );
     let warning = if clients.admits_hosted_runners() { "" } else { RUNNERS_REFUSED };
     let notes = format!(
-        "Replace ./deploy with your command. The runner must be able to reach {url}.{release_note}{warning}"
+        "{} Replace ./deploy with your command. The runner must be able to reach {url}.{release_note}{warning}",
+        task.trigger.instructions
     );
     let is_arm = platform.as_deref() == Some("Linux-aarch64");
     let job = Job { task, url, login, install, is_arm };
-    (notes, if answers.provider() == Provider::GitHub { job.github(pin + release) } else { job.gitlab(pin) })
+    let job =
+        if answers.provider() == Provider::GitHub { job.github(pin + release) } else { job.gitlab(pin) };
+    (notes, format!("{}{job}", task.trigger.header))
 }
 
 struct Job<'a> {
@@ -178,7 +192,7 @@ impl Job<'_> {
       contents: read
       id-token: write
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v4{checkout}
       - env:
           VAULT_ADDR: "{url}"{variables}
         run: |
@@ -191,7 +205,8 @@ impl Job<'_> {
           {script}
 "#,
             name = task.name,
-            keys = indented(task.keys, 4),
+            keys = indented(&task.trigger.keys, 4),
+            checkout = indented(task.trigger.checkout, 8),
             runner = if self.is_arm { "ubuntu-24.04-arm" } else { "ubuntu-latest" },
             variables = indented(&(variables + &task.variables), 10),
             install = indented(&self.install, 10),
@@ -221,7 +236,7 @@ impl Job<'_> {
 "#,
             name = task.name,
             tags = if self.is_arm { "\n  tags: [saas-linux-small-arm64]" } else { "" },
-            keys = indented(task.keys, 2),
+            keys = indented(&task.trigger.keys, 2),
             variables = indented(&(variables + &task.variables), 4),
             install = indented(&self.install, 6),
             script = indented(&task.script, 8),
@@ -254,7 +269,9 @@ fn indented(text: &str, spaces: usize) -> String {
 }
 
 /// `run` logs in by itself, and revokes its token when it exits.
-fn pod(account: &str, [url, path, role, folder]: [&str; 4], ca: Option<CaFingerprint>) -> String {
+fn pod(account: &str, [url, path, role]: [&str; 3], source: Source<'_>, ca: Option<CaFingerprint>) -> String {
+    let options: String =
+        source.options().iter().map(|(option, value)| format!("{option}, \"{value}\", ")).collect();
     let pin = ca
         .map(|ca| format!("\n      - {{name: {FINGERPRINT_VARIABLE}, value: \"{ca}\"}}"))
         .unwrap_or_default();
@@ -263,7 +280,7 @@ fn pod(account: &str, [url, path, role, folder]: [&str; 4], ca: Option<CaFingerp
 containers:
   - name: app
     image: IMAGE
-    command: [hyperion-vault, run, --all, "{folder}", --on-rotate, restart, --, ./app]
+    command: [hyperion-vault, run, {options}--on-rotate, restart, --, ./app]
     env:
       - {{name: VAULT_ADDR, value: "{url}"}}{pin}
       - {{name: VAULT_JWT_FILE, value: /var/run/vault/token}}

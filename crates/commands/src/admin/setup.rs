@@ -13,7 +13,7 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Subcommand
 use hyperion_vault_api::access::{SetupReport, SetupRequest};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::server_ca::{FINGERPRINT_OPTION, FINGERPRINT_VARIABLE};
-use hyperion_vault_core::setup::{MAX_TTL, PULL_REQUESTS, Provider, Question, Style, TAG};
+use hyperion_vault_core::setup::{MAX_TTL, PULL_REQUESTS, Provider, Question, Style, TAG, WORKFLOW_RUN};
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_trust::{PRIVATE_CA_NAME, parse_certificates};
 use zeroize::Zeroizing;
@@ -175,7 +175,7 @@ fn add_login(flags: &Flags, remote: &Remote) -> anyhow::Result<SetupReport> {
 
 /// An older server refuses a question that it does not know, even without an answer.
 fn is_sent(key: &str, answer: &str) -> bool {
-    !answer.is_empty() || ![MAX_TTL.key, TAG.key, PULL_REQUESTS.key].contains(&key)
+    !answer.is_empty() || ![MAX_TTL.key, TAG.key, PULL_REQUESTS.key, WORKFLOW_RUN.key].contains(&key)
 }
 
 fn set_up_login(flags: &Flags, remote: &Remote) -> anyhow::Result<()> {

@@ -10,7 +10,19 @@ use team::{SHOP, Team, at_github, at_gitlab, login_request};
 /// Each job with the logins that admit it. The claims are those in the provider's documentation.
 fn jobs(provider: &str) -> Vec<(Value, &'static str)> {
     if provider == "github" {
+        let in_workflow = |event: &str, file: &str| {
+            let mut claims = at_github(event, "refs/heads/main", "");
+            claims["workflow_ref"] = json!(format!("org/shop/.github/workflows/{file}@refs/heads/main"));
+            claims
+        };
+        let mut of_fork = in_workflow("workflow_run", "deploy.yml");
+        of_fork["repository"] = json!("fork/shop");
         return vec![
+            (in_workflow("workflow_run", "deploy.yml"), "after"),
+            (in_workflow("push", "deploy.yml"), "main any after"),
+            (in_workflow("workflow_run", "comment-on-forks.yml"), ""),
+            (in_workflow("pull_request_target", "deploy.yml"), ""),
+            (of_fork, ""),
             (at_github("push", "refs/heads/main", ""), "main any"),
             (at_github("push", "refs/heads/release/1", ""), "releases any"),
             (at_github("push", "refs/heads/v1", ""), "any"),
@@ -50,7 +62,11 @@ async fn each_login_admits_only_its_kind_of_job() {
             ("any", json!({"branch": "*"})),
             ("tags", json!({"tag": "refs/tags/v*"})),
             ("pulls", json!({"pull_requests": "true"})),
+            ("after", json!({"workflow_run": ".github/workflows/deploy.yml"})),
         ] {
+            if provider == "gitlab" && kind == "after" {
+                continue;
+            }
             let name = format!("{provider}-{kind}");
             let of_project = team.add_login(SHOP, provider, [&name, "prod", "read"], answers.clone()).await;
             team.set_up(provider, kind, answers.clone()).await;
@@ -69,6 +85,10 @@ async fn each_login_admits_only_its_kind_of_job() {
         ("read", json!({"tag": "refs/tags/"}), "the name of a tag"),
         ("read", json!({"tag": "v[0-9]*"}), "the name of a tag"),
         ("read", json!({"pull_requests": "12"}), "true or false"),
+        ("read", json!({"workflow_run": "CI"}), "such as deploy.yml"),
+        ("read", json!({"workflow_run": "deploy.yml", "branch": "release/*"}), "only on the default branch"),
+        ("read", json!({"workflow_run": "deploy.yml", "tag": "v1"}), "only on the default branch"),
+        ("previews", json!({"workflow_run": "deploy.yml"}), "only on the default branch"),
         ("read", json!({"preview_ttl": "1d"}), "only to a login for previews"),
         ("previews", json!({"branch": "main"}), "one for each"),
         ("previews", json!({"preview_ttl": "91d"}), "from 1s to 90d"),

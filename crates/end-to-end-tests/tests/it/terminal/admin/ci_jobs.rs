@@ -110,16 +110,14 @@ fn action_sets_masked_variables_and_leaves_no_token() {
     let log = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     let (commands, shown): (Vec<_>, Vec<_>) =
         log.split(['\r', '\n']).partition(|line| line.starts_with("::"));
-    assert_eq!(
-        commands,
-        ["100%250A", "EOF", "OTHER=x", "::error::y"].map(|line| format!("::add-mask::{line}"))
-    );
+    assert_eq!(commands, ["100%250A", "OTHER=x", "::error::y"].map(|line| format!("::add-mask::{line}")));
     assert!(["OTHER=x", "hvs.", "eyJ"].iter().all(|secret| !shown.concat().contains(secret)), "{log}");
 
     for (input, value, words) in [
         ("secrets", "shop/base\nshop/unsafe", "cannot set BASH_ENV"),
         ("secrets", "shop/base\nbilling", "billing"),
         ("secrets", "\n", "are required"),
+        ("project", "shop", "project and environment together"),
         ("audience", "another", "aud"),
         ("sha256", "00", "has the checksum"),
     ] {
@@ -131,6 +129,52 @@ fn action_sets_masked_variables_and_leaves_no_token() {
     }
     assert_eq!(admin.json("session list github/"), json!([]));
     assert_eq!(fs::read_dir(runner.home.path().join("temp")).unwrap().count(), 1, "only the client remains");
+}
+
+#[test]
+fn a_projects_job_and_the_action_read_its_environment() {
+    let vault = start();
+    let github = JwtIssuer::generate();
+    let issuer = github.serve();
+    let admin = Cli::admin(&vault);
+    let ada = super::previews::owner(&admin, &issuer);
+    admin.piped("env set LEVEL --in shop -e preview", "info", 0, "");
+    let setup = "setup github --repository org/shop --in shop --read preview";
+    let report = ada.json(setup);
+    let job = yaml(report["snippet"].as_str().unwrap())["jobs"]["deploy"].clone();
+    assert_eq!(job["if"], "github.ref == 'refs/heads/main'");
+    let runner = Runner::start(github, issuer);
+    let step = &job["steps"][1];
+    assert!(step["run"].as_str().unwrap().contains(" -e preview -- ./deploy"));
+    expect_code(&runner.step(&step["run"], &step["env"]).output().unwrap(), 0, "deployed with the base");
+
+    let (_, role) = report["created"][0].as_str().unwrap().split_once('/').unwrap();
+    let inputs = json!({"address": step["env"]["VAULT_ADDR"], "role": role, "project": "shop", "environment": "preview",
+        "release": "release"});
+    let (output, variables) = runner.use_action(&inputs);
+    expect_code(&output, 0, "ordinary word: LEVEL\n");
+    let log = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(Vec::from_iter(log.lines().filter(|line| line.starts_with("::"))), ["::add-mask::the base"]);
+    assert!(variables.contains("\nthe base\n") && variables.contains("\ninfo\n"), "{variables}");
+
+    let tags = yaml(&ada.ok(&format!("{setup} --tag v*.*'-rc")));
+    let condition =
+        "startsWith(github.ref, 'refs/tags/v') && contains(github.ref, '.') && endsWith(github.ref, '-rc')";
+    assert_eq!(tags["jobs"]["deploy"]["if"], condition);
+
+    let after_tests = format!("{setup} --workflow-run deploy.yml");
+    ada.expect(&after_tests, 1, "revoke it");
+    let workflow =
+        yaml(&ada.expect(&format!("{after_tests} --login-role after"), 0, ".github/workflows/deploy.yml"));
+    let job = &workflow["jobs"]["deploy"];
+    let checks = [
+        "conclusion == 'success'",
+        "event == 'push'",
+        "head_repository.full_name == github.repository",
+        "head_branch == 'main'",
+    ];
+    assert_eq!(job["if"], checks.map(|check| format!("github.event.workflow_run.{check}")).join(" && "));
+    assert_eq!(job["steps"][0]["with"]["ref"], "${{ github.event.workflow_run.head_sha }}");
 }
 
 #[test]

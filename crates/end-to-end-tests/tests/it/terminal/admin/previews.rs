@@ -9,7 +9,7 @@ use crate::jwt_issuer::JwtIssuer;
 const SETUPS: [&str; 2] = ["setup github --repository org/shop", "setup gitlab --project org/shop"];
 
 /// Returns the owner of a project whose environment `preview` inherits `base`.
-fn owner<'a>(admin: &Cli<'a>, issuer: &str) -> Cli<'a> {
+pub(super) fn owner<'a>(admin: &Cli<'a>, issuer: &str) -> Cli<'a> {
     for setup in SETUPS {
         admin.ok(&format!("{setup} --role first --issuer {issuer}"));
     }
