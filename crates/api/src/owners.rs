@@ -70,6 +70,7 @@ pub struct ProjectLoginRequest {
     /// `vault_url`, an optional `path` of the auth method, and `repository` for GitHub, `project` for GitLab, or
     /// `namespace` and `service_account` for Kubernetes. GitHub and GitLab take one of `branch` and `tag`, in which `*` is a
     /// wildcard, and `pull_requests`, which is `true`. The level `previews` takes `preview_ttl`, such as `3d`.
+    /// With the default branch, GitHub also takes `workflow_run`: the file of the one workflow that may log in on that event.
     pub answers: BTreeMap<String, String>,
 }
 

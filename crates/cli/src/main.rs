@@ -21,6 +21,7 @@ use hyperion_vault_commands::{
     admin, compose, credential, failure, grants, lockout, login, logout, migrate, notify, project, remote,
     restore, run, secret, status, token_renewer, usage, vaults, watch, whoami,
 };
+use hyperion_vault_core::redact::{TOKEN_PREFIX, has_credential, mask_in_place};
 
 use crate::node::server;
 
@@ -77,6 +78,9 @@ enum Command {
 }
 
 fn main() -> ExitCode {
+    if let Some(code) = hyperion_vault_platform::process::lead_session_if_asked() {
+        return code;
+    }
     // Compose files and CI jobs pass on unset variables as empty ones.
     hyperion_vault_platform::environment::restart_without_empty(hyperion_vault_aws::must_not_be_empty);
     let arguments = vault_arguments::translate(std::env::args_os().collect());
@@ -88,9 +92,18 @@ fn main() -> ExitCode {
     let result = run(&remote, command);
     token_renewer::stop_threads();
     result.unwrap_or_else(|error| {
-        node::report_error(&format!("{error:#}"));
+        node::report_error(&mask_misplaced_credentials(format!("{error:#}")));
         failure::exit_code(&error)
     })
+}
+
+/// The path of one of the CLI's own files has a hash in it, which looks like a code and must stay readable.
+fn mask_misplaced_credentials(mut message: String) -> String {
+    let is_in_arguments = std::env::args_os().any(|argument| has_credential(&argument.to_string_lossy()));
+    if is_in_arguments || message.contains(TOKEN_PREFIX) {
+        mask_in_place(&mut message);
+    }
+    message
 }
 
 /// A stray argument may be a password or a token, and standard error often ends up in a log.
@@ -113,8 +126,9 @@ fn hide_misplaced_secret(mut error: clap::Error) -> clap::Error {
         _ => None,
     };
     for kind in [ContextKind::InvalidArg, ContextKind::InvalidValue, ContextKind::InvalidSubcommand] {
-        if suspect == Some(kind) || ["hvt_", "hvs."].iter().any(|prefix| text(&error, kind).contains(prefix))
-        {
+        let text = text(&error, kind);
+        let has_prefix = [TOKEN_PREFIX, "hvs."].iter().any(|prefix| text.contains(prefix));
+        if suspect == Some(kind) || has_prefix || has_credential(&text) {
             error.insert(kind, ContextValue::String("(not shown)".to_owned()));
             error.remove(ContextKind::Suggested);
         }
