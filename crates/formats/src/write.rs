@@ -57,6 +57,7 @@ pub enum Program {
     Systemd,
     DotenvForPython,
     DotenvForNode,
+    DjangoEnviron,
 }
 
 /// The entries cannot be represented in the requested format.
@@ -94,6 +95,7 @@ impl Program {
             Program::Systemd => "systemd",
             Program::DotenvForPython => "dotenv for Python",
             Program::DotenvForNode => "dotenv for Node.js",
+            Program::DjangoEnviron => "django-environ, which reads only the first line of a value",
         }
     }
 }

@@ -6,6 +6,10 @@ use crate::entries::Entries;
 use crate::text::SecretBuffer;
 use crate::write::{Misread, Output, Program, WriteError, check_variable};
 
+/// The characters at which Python's `str.splitlines` ends a line, except for `\r`, which is written as an escape.
+const PYTHON_LINE_BREAKS: [char; 9] =
+    ['\n', '\x0b', '\x0c', '\x1c', '\x1d', '\x1e', '\u{85}', '\u{2028}', '\u{2029}'];
+
 /// The quoting style for a value.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Quoting {
@@ -92,6 +96,7 @@ impl Quoting {
             (Program::Systemd, has_control),
             (Program::DotenvForPython, by_python),
             (Program::DotenvForNode, is_double && text.contains(['"', '\\', '$', '`'])),
+            (Program::DjangoEnviron, text.contains(PYTHON_LINE_BREAKS)),
         ];
         misread.into_iter().filter(|(_, is_misread)| *is_misread).map(|(program, _)| program)
     }

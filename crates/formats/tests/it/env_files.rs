@@ -133,6 +133,8 @@ fn reports_incompatible_parsers() {
     let misread = written.ok().unwrap().misread;
     let by = |by| Misread { key: "B".to_owned(), by };
     assert_eq!(misread, [by(Program::DotenvForPython), by(Program::DotenvForNode)]);
+    let two_lines = write(&entries([("B", "one\ntwo")]), OutputFormat::Env);
+    assert_eq!(two_lines.ok().unwrap().misread, [by(Program::DjangoEnviron)]);
 }
 
 #[test]
