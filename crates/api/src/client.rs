@@ -75,6 +75,7 @@ use crate::backup::{RestoreEffects, RestorePlan, RestorePreview};
 use crate::cluster::STALE_HEADER;
 use crate::layers::LAYERS_HEADER;
 use crate::material::MERGE_PATCH_MEDIA_TYPE;
+use crate::projects::PLAN_HEADER;
 use idempotency::{IDEMPOTENCY_KEY, KeySupport, KeyedWrite};
 use path::Path;
 use refusal::refusal;
@@ -110,6 +111,9 @@ pub struct Client {
     on_notice: Option<people::NoticeHandler>,
     on_temporary_read: Option<Arc<dyn Fn() + Send + Sync>>,
     on_layers: Option<layers::LayersHandler>,
+    on_environment: Option<layers::EnvironmentHandler>,
+    on_plan: Option<projects::PlanHandler>,
+    confirmed_plan: Option<String>,
     on_progress: progress::ProgressHandler,
 }
 
@@ -218,6 +222,9 @@ impl Client {
             on_notice: None,
             on_temporary_read: None,
             on_layers: None,
+            on_environment: None,
+            on_plan: None,
+            confirmed_plan: None,
             on_progress: |_| {},
         })
     }
@@ -258,6 +265,13 @@ impl Client {
     #[must_use]
     pub fn reaching_within(self, limit: Duration) -> Client {
         Client { retry_policy: self.retry_policy.reaching_within(limit), ..self }
+    }
+
+    /// Limits the time for each request, even if the server accepts it and never answers. After the limit, each
+    /// remaining address still gets one second. Meant for reads whose caller has something to fall back on.
+    #[must_use]
+    pub fn answering_within(self, limit: Duration) -> Client {
+        Client { retry_policy: self.retry_policy.answering_within(limit), ..self }
     }
 
     /// Returns the address of the node that answered last, or the first address before any request.
@@ -470,8 +484,11 @@ impl Client {
         if let Some(authorization) = authorization {
             request = request.header(AUTHORIZATION, authorization.clone());
         }
-        if self.on_layers.is_some() {
+        if self.on_layers.is_some() || self.on_environment.is_some() {
             request = request.header(LAYERS_HEADER, "true");
+        }
+        if let Some(plan) = &self.confirmed_plan {
+            request = request.header(PLAN_HEADER, plan);
         }
         if path.is_vault_api() {
             request = request.header(X_VAULT_REQUEST, "true");
@@ -508,6 +525,7 @@ impl Client {
                 self.note_lookalike(&response);
                 self.report_notices(&response);
                 self.report_layers(&response);
+                self.report_plan(&response);
                 classify(response, call.is_idempotent).await
             }
             Err(error) if error.is_connect() || error::was_never_read(&error) => {

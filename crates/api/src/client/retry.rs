@@ -41,9 +41,12 @@ pub(super) struct RetryPolicy {
     try_for: Duration,
     /// Replaces `try_for` while no address accepts a connection.
     reach_for: Duration,
+    /// Whether `try_for` also limits the wait for a response.
+    is_strict: bool,
 }
 
 pub(super) struct RetryState {
+    is_strict: bool,
     started: Instant,
     deadline: Instant,
     connect_deadline: Instant,
@@ -52,24 +55,31 @@ pub(super) struct RetryState {
 
 impl RetryPolicy {
     pub(super) fn new(try_for: Duration) -> RetryPolicy {
-        RetryPolicy { try_for, reach_for: try_for }
+        RetryPolicy { try_for, reach_for: try_for, is_strict: false }
     }
 
     pub(super) fn reaching_within(self, limit: Duration) -> RetryPolicy {
         RetryPolicy { reach_for: self.try_for.min(limit), ..self }
     }
 
+    pub(super) fn answering_within(self, limit: Duration) -> RetryPolicy {
+        RetryPolicy { try_for: self.try_for.min(limit), is_strict: true, ..self.reaching_within(limit) }
+    }
+
     pub(super) fn begin(&self) -> RetryState {
         let started = Instant::now();
         let deadline = started + self.try_for;
         let connect_deadline = started + self.reach_for;
-        RetryState { started, deadline, connect_deadline, rounds: 0 }
+        RetryState { is_strict: self.is_strict, started, deadline, connect_deadline, rounds: 0 }
     }
 }
 
 impl RetryState {
     /// Returns the response header timeout for the next attempt.
     pub(super) fn response_timeout(&self, timeout_class: TimeoutClass) -> Duration {
+        if self.is_strict {
+            return self.deadline.saturating_duration_since(Instant::now()).max(READ_TIMEOUT_MIN);
+        }
         let deadline = self.deadline.max(self.started + READ_TIMEOUT);
         match timeout_class {
             TimeoutClass::Read => {
