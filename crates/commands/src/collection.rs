@@ -1,6 +1,7 @@
 //! Converts a folder or map to environment variables or file entries.
 
 mod engine;
+mod outline;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
@@ -11,6 +12,7 @@ use hyperion_vault_api::history::{DescribedSecret, Material, SecretMaterial};
 use hyperion_vault_formats::{Entries, VariableError, Variables, read_map};
 use zeroize::Zeroizing;
 
+pub(crate) use self::outline::Outline;
 use crate::bulk::{self, BulkError};
 use crate::failure::with_hint;
 use crate::field::{VALUE, all_fields};
@@ -289,14 +291,6 @@ impl Environment {
                 "{source} does not map to a valid variable name (ASCII letters, digits and _, not starting with a digit)"
             )),
         }
-    }
-
-    pub(crate) fn into_entries(self) -> anyhow::Result<Entries> {
-        let mut entries = Entries::default();
-        for (name, text) in self.finish()? {
-            entries.insert(&name, text).context(name)?;
-        }
-        Ok(entries)
     }
 
     /// Returns the variables, or one error that lists every conflict and invalid name or value.

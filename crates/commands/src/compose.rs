@@ -9,15 +9,18 @@ use hyperion_vault_formats::{OutputFormat, write};
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use crate::collection::{Collection, Environment, ReadError};
+use crate::collection::ReadError;
 use crate::output::{self, line};
+use crate::project::Setting;
 use crate::remote::{MountRemote, block_on};
 use crate::secret::omissions;
+use crate::sources::{Naming, Sources};
 
 /// Provide secrets to Docker Compose services (called by Compose).
 ///
 /// Requires Compose 5.2 or later, with this program in its PATH and the server address in its environment. The provider
 /// service has no container. Services that depend on it receive the folder or map in `from` as environment variables.
+/// An environment of a project, such as shop/prod, brings its layers and its recorded expansion, as with `run --all`.
 #[derive(Args)]
 #[command(after_help = "Example, in compose.yaml:
   services:
@@ -90,15 +93,12 @@ pub fn run(args: &ComposeArgs) -> anyhow::Result<ExitCode> {
 fn messages(remote: &MountRemote, from: &[String]) -> anyhow::Result<Zeroizing<String>> {
     let client = remote.client()?;
     block_on(async {
-        let mut collections = Vec::new();
-        for name in from {
-            collections.push(Collection::read(&client, name).await.map_err(ReadError::hinted)?);
-        }
-        for warning in omissions::hidden_folders(&client, &collections, "provided", false).await {
+        let read = Sources::all(from).read(client.clone(), Naming::Variables).await;
+        let snapshot = read.map_err(ReadError::hinted)?;
+        let hidden = omissions::hidden_folders(&client, snapshot.collections(), "provided", false).await;
+        for warning in snapshot.warnings(&[Setting::Expand]).iter().chain(&hidden) {
             line(&json!({"type": "info", "message": warning}).to_string())?;
         }
-        let mut environment = Environment::default();
-        collections.iter().try_for_each(|collection| environment.add(collection))?;
-        Ok(write(&environment.into_entries()?, OutputFormat::ComposeProvider)?.text)
+        Ok(write(&snapshot.values?.into_entries()?, OutputFormat::ComposeProvider)?.text)
     })
 }

@@ -247,6 +247,9 @@ fn token_source_hint() -> String {
     if let Some(hint) = LOGIN_HINT.get() {
         return hint.clone();
     }
+    if let Some(hint) = crate::project::nested_run_hint() {
+        return hint.to_owned();
+    }
     let mut hint =
         "set VAULT_TOKEN or VAULT_TOKEN_FILE to a valid token, or run `hyperion-vault login`".to_owned();
     if saved_token::names().iter().any(|name| name != saved_token::DEFAULT) {

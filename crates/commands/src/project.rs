@@ -15,6 +15,8 @@ mod previews;
 mod registration;
 mod renames;
 mod scope;
+mod selection;
+mod settings;
 pub(crate) mod temporary;
 
 use std::fs;
@@ -35,6 +37,8 @@ pub(crate) use self::environment::{parse_environment, parse_selection};
 pub(crate) use self::older_servers::{explain, lacks_projects};
 use self::personal::Personal;
 pub(crate) use self::scope::{IN_PROJECT, Levels, Scope};
+pub(crate) use self::selection::{ENVIRONMENT_VARIABLE, Purpose, nested_run_hint, scoped};
+pub(crate) use self::settings::Setting;
 use crate::duration::parse_secs;
 use crate::failure::{UsageError, with_hint};
 use crate::input::read_text;
@@ -66,6 +70,9 @@ pub(crate) struct Project {
     pub(crate) leases: Vec<LeaseSource>,
     pub(crate) expand: bool,
     pub(crate) expand_from: Vec<String>,
+    pub(crate) mask: bool,
+    /// Whether references stay as they are stored, whatever the record says.
+    pub(crate) is_as_stored: bool,
     /// The environments whose values `run` caches, each with its maximum age in seconds.
     cache: Vec<(String, u64)>,
 }
@@ -102,23 +109,47 @@ impl Project {
     /// Selects a project by its name or full path, without a file.
     pub(crate) fn named(name: &str, remote: &MountRemote) -> anyhow::Result<Project> {
         warn_if_bypassed(&remote.connection);
+        Project::locate(name, remote)
+    }
+
+    /// Like [`Project::named`], for a caller that checks the choice of vault itself.
+    pub(crate) fn locate(name: &str, remote: &MountRemote) -> anyhow::Result<Project> {
         let client = remote.client()?;
         let at = block_on(async {
             let at = client.locate(name).await.map_err(with_hint);
             crate::run::log_out(&client).await;
             at
         })?;
-        let mount = at.client().mount();
-        let selected = remote.with_defaults(None, Some(mount)).client()?;
+        Project::in_mount(at.client().mount(), at.name(), remote)
+    }
+
+    /// Returns the projects that a full path can mean, one for each place at which its mount could end.
+    pub(crate) fn readings_of(path: &str, remote: &MountRemote) -> Vec<Project> {
+        let Some(path) = path.strip_prefix('/') else { return Vec::new() };
+        let splits =
+            path.match_indices('/').filter_map(|(at, _)| Some((path.get(..at)?, path.get(at + 1..)?)));
+        splits.filter_map(|(mount, name)| Project::in_mount(mount, name, remote).ok()).collect()
+    }
+
+    fn in_mount(mount: &str, name: &str, remote: &MountRemote) -> anyhow::Result<Project> {
+        let selected = remote.with_defaults(None, Some(mount));
         ensure!(selected.mount() == mount, UsageError("--in and --mount name different mounts".to_owned()));
-        Ok(Project {
+        let mut project = Project {
             // Messages name the option where they would name the file.
             path: IN_OPTION.into(),
-            name: Some(parse_project(at.name()).map_err(UsageError)?),
+            name: Some(parse_project(name).map_err(UsageError)?),
             vault: remote.connection.vault().map(str::to_owned),
             mount: (mount != BUILT_IN_MOUNT).then(|| mount.to_owned()),
             ..Project::default()
-        })
+        };
+        // A job in the project's repository must not deploy `${...}` because nobody has recorded the setting yet.
+        if let Ok(Some(file)) = Project::find()
+            && file.full_path() == project.full_path()
+        {
+            project.expand = file.expands();
+            project.mask = file.mask;
+        }
+        Ok(project)
     }
 
     pub(crate) fn read(path: &Path) -> anyhow::Result<Project> {
@@ -172,9 +203,10 @@ impl Project {
             "leases" => self.leases = leases(value)?,
             "cache" => self.cache = cache_ages(value)?,
             "expand" => self.expand = value.as_bool().context("must be true or false")?,
+            "mask" => self.mask = value.as_bool().context("must be true or false")?,
             "expand-from" => self.expand_from = names(value)?,
             _ => bail!(
-                "unknown key; use project, environment, vault, mount, layers, env, files, leases, cache, expand or expand-from. \
+                "unknown key; use project, environment, vault, mount, layers, env, files, leases, cache, mask, expand or expand-from. \
                  To select an address or a CA, save them with `hyperion-vault login --as NAME` and set vault to that name"
             ),
         }
@@ -196,9 +228,42 @@ impl Project {
         Ok(self.mount.as_ref().map_or_else(|| name.to_owned(), |mount| FullPath::of(mount, name).to_string()))
     }
 
+    pub(crate) fn full_path(&self) -> Option<String> {
+        Some(FullPath::of(self.mount.as_deref().unwrap_or(BUILT_IN_MOUNT), self.name.as_ref()?).to_string())
+    }
+
+    /// Returns the name of the environment or preview with this full path, if it is one of this project's.
+    pub(crate) fn environment_at(&self, path: &str) -> Option<String> {
+        parse_selection(path.strip_prefix(&self.full_path()?)?.strip_prefix('/')?.trim_end_matches('/')).ok()
+    }
+
+    /// Returns the names of the project and of the chosen environment.
+    pub(crate) fn chosen(&self) -> Option<(&str, &str)> {
+        self.name.as_deref().zip(self.environment.as_deref())
+    }
+
+    /// Whether this was read from a file, rather than named by `--in`.
+    pub(crate) fn is_file(&self) -> bool {
+        self.path != Path::new(IN_OPTION)
+    }
+
+    /// Whether the file turns on expansion.
+    pub(crate) fn expands(&self) -> bool {
+        self.expand || !self.expand_from.is_empty()
+    }
+
+    /// Whether the file has sources besides the environment.
+    pub(crate) fn has_other_sources(&self) -> bool {
+        !(self.expand_from.is_empty()
+            && self.layers.is_empty()
+            && self.env.is_empty()
+            && self.files.is_empty()
+            && self.leases.is_empty())
+    }
+
     /// Starts a command that selects this project as the current one did.
     fn command(&self, subcommand: &'static str) -> ShellCommand {
-        let name = self.full_name().ok().filter(|_| self.path == Path::new(IN_OPTION));
+        let name = self.full_name().ok().filter(|_| !self.is_file());
         ShellCommand::new(subcommand).options("--in", name)
     }
 
@@ -211,6 +276,7 @@ impl Project {
             leases: Vec::new(),
             expand: false,
             expand_from: Vec::new(),
+            is_as_stored: true,
             ..self.clone()
         }
     }
@@ -221,15 +287,6 @@ impl Project {
             report_error("warning: skipping [files], which only `run` writes");
         }
         Project { files: Vec::new(), ..self.clone() }
-    }
-
-    /// Replaces the default environment.
-    pub(crate) fn choose(&mut self, environment: Option<&str>) -> anyhow::Result<()> {
-        if let Some(environment) = environment {
-            self.name()?;
-            self.environment = Some(environment.to_owned());
-        }
-        Ok(())
     }
 
     fn environment(&self) -> anyhow::Result<Environment> {
@@ -275,8 +332,9 @@ impl Project {
             let command = ShellCommand::new("login").option("--as", name).literal("--address URL");
             ensure!(
                 saved.flatten().is_some_and(|saved| saved.addresses.is_some()),
-                "{} names the vault {name}, which has no saved login; run `{command}`",
-                self.path.display()
+                "{} names the vault {name}, which has no saved login; run `{command}`{}",
+                self.path.display(),
+                nested_run_hint().map(|hint| format!("\n{hint}")).unwrap_or_default()
             );
         }
         Ok(remote.with_defaults(vault, self.mount.as_deref()))
@@ -322,33 +380,6 @@ pub(crate) fn warn_if_replaced() {
         "warning: {} is not used, because the command names its own secrets; to add them to the project's, pass {option}",
         path.display()
     )));
-}
-
-/// Warns if one of `maps` is an environment for which `-e` would give other variables.
-pub(crate) fn warn_if_incomplete(maps: &[String], is_expanded: bool) {
-    // An invalid file is reported by the commands that use it.
-    let Ok(Some(project)) = Project::find() else { return };
-    let Some(name) = &project.name else { return };
-    let is_plain = (is_expanded || !project.expand)
-        && project.expand_from.is_empty()
-        && project.layers.is_empty()
-        && project.env.is_empty()
-        && project.files.is_empty()
-        && project.leases.is_empty();
-    if is_plain {
-        return;
-    }
-    let root = format!("/{}/", project.mount.as_deref().unwrap_or(BUILT_IN_MOUNT).trim_matches('/'));
-    let folder = format!("{name}/");
-    for map in maps {
-        let rest = map.strip_prefix(&root).unwrap_or(map).strip_prefix(&folder);
-        if let Some(environment) = rest.and_then(|rest| parse_environment(rest).ok()) {
-            report_error(&printable(&format!(
-                "warning: {map} is read without the expansion and other sources of {}; to use them, pass -e {environment} instead",
-                project.path.display()
-            )));
-        }
-    }
 }
 
 /// Warns if a command that does not use the project file is about to use another vault than the file names.
@@ -450,6 +481,7 @@ mod tests {
             ("project = 'a'\nenvironment = '../zq'", "line 2: environment: the name of an environment"),
             ("environment = 'zq'", "environment needs project"),
             ("expand = 'zq'", "must be true or false"),
+            ("mask = 'zq'", "must be true or false"),
             ("layers = 'zq'", "must be an array"),
             ("layers = ['a', '/']", "layers: item 2: must not be empty"),
             ("expand-from = ['']", "expand-from: item 1: must not be empty"),

@@ -71,6 +71,11 @@ impl MountRemote {
         Ok(self.in_mount(self.connection.service_client()?))
     }
 
+    /// The path of the mount that bare names refer to.
+    pub(crate) fn mount(&self) -> &str {
+        self.mount.as_deref().map_or(BUILT_IN_MOUNT, |mount| mount.trim_matches('/'))
+    }
+
     /// Fills in the vault and mount if the command line does not give them.
     pub(crate) fn with_defaults(&self, vault: Option<&str>, mount: Option<&str>) -> MountRemote {
         let connection = self.connection.with_vault(self.connection.vault().or(vault));

@@ -10,6 +10,7 @@ mod first_read;
 mod lease_renewal;
 mod lease_set;
 mod leases;
+mod mask;
 mod poller;
 mod runner;
 mod settling;
@@ -23,7 +24,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use cache::CacheArgs;
+use cache::{Cache, CacheArgs};
 use clap::Args;
 use hyperion_vault_api::client::Client;
 use hyperion_vault_backoff::Backoff;
@@ -32,6 +33,7 @@ use hyperion_vault_platform::hardening::hide_process;
 use hyperion_vault_platform::process::{ForwardedSignals, Signal, Termination, signal_named, signal_names};
 use hyperion_vault_platform::terminal;
 use leases::Leases;
+use mask::MaskArgs;
 use runner::Runner;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -41,7 +43,7 @@ use crate::duration::parse_secs;
 use crate::failure::UsageError;
 use crate::output::{Format, printable, report_error};
 use crate::remote::{MountRemote, block_on};
-use crate::sources::{Assignment, CertificateSource, FileSource, LeaseSource, Named, SourceArgs};
+use crate::sources::{Assignment, CertificateSource, FileSource, LeaseSource, Named, SourceArgs, Sources};
 
 /// Backoff after a denied poll. Repeated authentication failures would lock out every client at this address.
 const DENIAL_BACKOFF: Backoff = Backoff::new(Duration::from_secs(120), Duration::from_secs(1_800));
@@ -70,7 +72,11 @@ const LOGOUT_TIMEOUT: Duration = Duration::from_secs(3);
 /// --on-rotate applies only if a value has changed, and waits until a change to several secrets has settled. A variable
 /// whose secret disappears keeps its value.
 ///
-/// The program inherits the rest of the environment, except the vault token. Signals are forwarded, and termination
+/// --mask replaces the values in the program's output with `***`, and names the variables that are too short or too
+/// ordinary to mask. It prevents accidents, not theft: the program still has the values.
+///
+/// The program inherits the rest of the environment, except the vault token. VAULT_ENVIRONMENT makes a `run` inside it
+/// select the same environment. Signals are forwarded, and termination
 /// signals reach its whole process group. Exits with the program's status, 128 plus the signal number if it was killed,
 /// 127 if it was not found, or 126 if it could not be executed. Ctrl-C also stops a calling script. Once started, the
 /// program keeps running if the server is unreachable.
@@ -78,6 +84,7 @@ const LOGOUT_TIMEOUT: Duration = Duration::from_secs(3);
 #[command(after_help = "Examples:
   hyperion-vault run -e prod -- ./app
   hyperion-vault run --in shop -e prod --dry-run
+  hyperion-vault run -e prod --mask -- ./deploy
   hyperion-vault run --env DB_PASSWORD=shop/db -- ./shop
   hyperion-vault run --all app/staging -- ./app
   hyperion-vault run --layer app/base --layer app/prod --expand-from shop/db -- ./app
@@ -141,6 +148,8 @@ pub struct RunArgs {
     #[arg(long, value_name = "TIME", value_parser = parse_secs, default_value = "10s")]
     stop_timeout: u64,
     #[command(flatten)]
+    mask: MaskArgs,
+    #[command(flatten)]
     cache: CacheArgs,
     #[command(flatten)]
     remote: MountRemote,
@@ -174,6 +183,7 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
     hide_process()?;
     let is_dry_run = args.dry_run || args.sources.show_sources;
     ensure!(is_dry_run || !args.json, UsageError("--json needs --dry-run".to_owned()));
+    let is_cached = |sources: &Sources, remote: &MountRemote| Cache::has_entry(&args.cache, remote, sources);
     let named = Named {
         all: &args.all,
         assignments: &args.env,
@@ -181,6 +191,7 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
         leases: &args.lease,
         certificates: &args.certificate,
         skips_personal: args.no_personal,
+        is_cached: Some(&is_cached),
     };
     let (sources, remote) = args.sources.select(
         &named,
@@ -198,7 +209,7 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
             if args.dry_run && args.all.is_empty() { snapshot.with_inheritance() } else { snapshot.values }
         })?;
         values.print_sources(&Format { json: args.json })?;
-        return variables::for_program(&values.list, &sources.files, Path::new(""), &args.program)
+        return variables::for_program(&values.list, &sources, Path::new(""), &args.program)
             .map(|_| ExitCode::SUCCESS);
     }
     let termination = block_on(async {
@@ -237,9 +248,10 @@ pub(crate) async fn log_out(client: &Client) {
     )));
 }
 
-/// The child may own the terminal.
+/// The child may own the terminal, and may have made it raw.
 fn report_from_background(message: &str) {
-    terminal::from_background(|| report_error(message));
+    let line_end = if terminal::is_raw() { "\r" } else { "" };
+    terminal::from_background(|| report_error(&format!("{message}{line_end}")));
 }
 
 /// Waits for the task, or forever if there is none.

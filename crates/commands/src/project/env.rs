@@ -1,5 +1,7 @@
 //! `hyperion-vault env`: the variables and environments of the project in the working directory.
 
+mod audience;
+mod copy;
 mod impact;
 mod import;
 mod lifecycle;
@@ -13,7 +15,7 @@ use clap::{Args, Subcommand};
 
 use self::lifecycle::Lifecycle;
 pub(crate) use self::write::WriteOptions;
-use super::{Project, parse_selection};
+use super::{Project, Purpose, parse_selection};
 use crate::failure::UsageError;
 use crate::output::Format;
 use crate::remote::{MountRemote, block_on};
@@ -31,7 +33,7 @@ use crate::sources::check_variable_name;
 pub struct EnvArgs {
     #[command(subcommand)]
     command: EnvCommand,
-    /// Environment of the project, such as prod [default: the one in the project file]
+    /// Environment of the project, such as prod [default: VAULT_ENVIRONMENT, or the one in the project file]
     #[arg(short, long, value_name = "NAME", value_parser = parse_selection, global = true)]
     environment: Option<String>,
     /// Project file [default: the nearest .hyperion-vault.toml]
@@ -72,6 +74,8 @@ enum EnvCommand {
     Set(write::SetArgs),
     Unset(write::UnsetArgs),
     Mv(write::MoveArgs),
+    #[command(visible_alias = "cp")]
+    Copy(copy::CopyArgs),
     /// Edit all variables of an environment as KEY=value lines, with $VISUAL, $EDITOR or vi
     #[command(after_help = "Example:
   hyperion-vault env edit -e staging")]
@@ -85,20 +89,37 @@ enum EnvCommand {
     Lifecycle(Lifecycle),
 }
 
+impl EnvCommand {
+    /// Returns `None` for a command whose arguments name its environments.
+    fn purpose(&self) -> Option<Purpose> {
+        match self {
+            Self::List { .. } | Self::Get { .. } | Self::Export(_) | Self::Diff(_) | Self::History(_) => {
+                Some(Purpose::Read)
+            }
+            Self::Set(_)
+            | Self::Unset(_)
+            | Self::Mv(_)
+            | Self::Edit
+            | Self::Import(_)
+            | Self::Rollback(_) => Some(Purpose::Change),
+            Self::Copy(_) | Self::Lifecycle(_) => None,
+        }
+    }
+}
+
 pub fn run(args: &EnvArgs) -> anyhow::Result<()> {
     let mut project = select(args)?;
-    project.choose(args.environment.as_deref())?;
+    if let Some(purpose) = args.command.purpose() {
+        project.choose_or_inherit(args.environment.as_deref(), &args.remote, purpose)?;
+    }
     let remote = project.apply_to(&args.remote)?;
     let client = remote.client()?;
     // A lagging follower must not decide what is changed.
     let writer = client.linearizable();
-    if matches!(args.command, EnvCommand::Edit | EnvCommand::Import(_)) {
+    if matches!(args.command, EnvCommand::Edit | EnvCommand::Import(_) | EnvCommand::Copy(_)) {
         crate::token_renewer::renew_if_slow(&remote.connection)?;
     }
     block_on(async {
-        if !matches!(args.command, EnvCommand::Lifecycle(_)) {
-            project.follow_renames(&client, false).await?;
-        }
         match &args.command {
             EnvCommand::List { environments: true, format } => {
                 read::list_environments(&client, &project, format).await
@@ -110,6 +131,10 @@ pub fn run(args: &EnvArgs) -> anyhow::Result<()> {
             EnvCommand::Set(args) => write::set(&writer, &project, args).await,
             EnvCommand::Unset(args) => write::unset(&writer, &project, args).await,
             EnvCommand::Mv(args) => write::rename(&writer, &project, args).await,
+            EnvCommand::Copy(_) if args.environment.is_some() => {
+                Err(UsageError("-e does not apply here; use --from and --to".to_owned()).into())
+            }
+            EnvCommand::Copy(args) => copy::run(&writer, &project, args).await,
             EnvCommand::Edit => write::edit(&writer, &project).await,
             EnvCommand::Import(args) => import::run(&writer, &project, args).await,
             EnvCommand::History(args) => args.run(&client, &project.editable_map()?).await,

@@ -10,6 +10,7 @@ mod files;
 mod framework;
 mod placement;
 mod plan;
+mod preview;
 mod repository;
 mod testing;
 
@@ -24,21 +25,21 @@ use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use hyperion_vault_core::shell::ShellCommand;
 use serde::Serialize;
 
-use self::draft::Row;
 use self::files::{Files, Place, Search};
 use self::framework::Framework;
 use self::plan::{Input, Plan};
+use self::preview::Row;
 use self::testing::{Conflict, TEST};
 use super::environment::{list_names, parse_project};
-use super::{FILE_NAME, Project, lines, parse_environment};
+use super::{FILE_NAME, Project, lines, parse_environment, settings};
 use crate::confirm::confirm;
-use crate::output::{self, Format, line, printable, report_error, table};
+use crate::output::{self, Format, line, printable, report_error};
 use crate::prompt;
 use crate::remote::{MountRemote, block_on};
 use crate::secret::DialectArg;
 
-const TOKENLESS_READS: &str = "warning: this vault lets every allowed address read without a token, so roles do not keep \
-    the environments apart; a team's server needs VAULT_READ_AUTH=token";
+const TOKENLESS_READS: &str =
+    "warning: this vault allows reads without a token; a team needs VAULT_READ_AUTH=token";
 
 /// Turn this directory's .env files into environments.
 ///
@@ -79,6 +80,9 @@ pub struct InitArgs {
     /// Add the environment test if `run` would override the values that your tests set, as in phpunit.xml
     #[arg(long)]
     with_test: bool,
+    /// Replace references such as `${NAME}` in values, and record that with the project, so that CI does it too
+    #[arg(long)]
+    expand: bool,
     /// Read quotes, escapes and comments as this program does
     #[arg(long, value_enum, value_name = "PROGRAM")]
     dialect: Option<DialectArg>,
@@ -112,6 +116,7 @@ fn parse_file(text: &str) -> Result<(String, PathBuf), String> {
 pub fn run(args: &InitArgs) -> anyhow::Result<()> {
     let is_new = Path::new(FILE_NAME).symlink_metadata().is_err();
     let mut project = select_project(args, is_new)?;
+    project.expand |= args.expand;
     let mut files = match args.file.is_empty() {
         true => Files::find(&Search {
             is_shared: args.shared,
@@ -131,7 +136,7 @@ pub fn run(args: &InitArgs) -> anyhow::Result<()> {
     // A lagging follower must not decide what exists.
     let client = project.apply_to(&args.remote)?.client()?.linearizable();
     block_on(async {
-        project.follow_renames(&client, !files.paths(Place::Personal).is_empty()).await?;
+        project.identify_environments(&client, !files.paths(Place::Personal).is_empty()).await?;
         if let Some(conflict) = &mut conflict {
             offer_test_environment(&client, args, (!is_new).then_some(&project), conflict, &mut files)
                 .await?;
@@ -189,8 +194,10 @@ async fn import(
         remarks: plan.draft.remarks.iter().cloned().collect(),
         ..Report::default()
     };
-    let rows = table(["ENVIRONMENT", "VARIABLE", "FILE", "NOTE"], report.variables.iter().map(Row::cells));
-    super::show_preview(&args.format, !args.yes && !args.dry_run, &rows, &report.remarks)?;
+    report.remarks.extend(settings::preview(input.project));
+    let remarks = [preview::notes(&report.variables), report.remarks.clone()].concat();
+    let rows = preview::files_table(&report.variables);
+    super::show_preview(&args.format, !args.yes && !args.dry_run, &rows, &remarks)?;
     if client.mount() == BUILT_IN_MOUNT
         && matches!(client.cluster_with_tokenless_reads().await, Ok((_, Some(true))))
     {
@@ -205,17 +212,18 @@ async fn import(
         &format!("The project {name} will have these environments, each with its own role."),
         "yes",
     )?;
-    let plan = plan.verified(client, input, &mut report.steps).await?;
+    let mut plan = plan.verified(client, input, &mut report.steps).await?;
     let mut result = plan.apply(client, &mut report.steps).await;
     if result.is_ok() && input.is_new {
         result = write_file(input.project).map(|step| report.steps.push(step));
     }
     if !args.format.json {
-        line(&lines(&report.steps))?;
+        line(&lines(&if result.is_ok() { plan.summarize(&report.steps) } else { report.steps.clone() }))?;
     } else if result.is_err() {
         report.steps.iter().for_each(|step| report_error(&printable(step)));
     }
     result.context("the project is incomplete; rerun the command to resume")?;
+    report.steps.extend(settings::record(client, input.project, args.expand).await);
     report.advice = next_steps(client, input.project, &plan, conflict);
     output::print(&args.format, &report, |report| format!("\n{}", lines(&report.advice)))
 }
@@ -260,26 +268,27 @@ fn directory_name() -> anyhow::Result<String> {
 }
 
 fn write_file(project: &Project) -> anyhow::Result<String> {
-    let settings = [
+    let keys = [
         ("project", &project.name),
         ("environment", &project.environment),
         ("vault", &project.vault),
         ("mount", &project.mount),
     ];
-    let lines = settings.iter().filter_map(|(key, value)| Some(format!("{key} = {:?}\n", value.as_ref()?)));
-    let text: String = lines.collect();
+    let lines = keys.iter().filter_map(|(key, value)| Some(format!("{key} = {:?}\n", value.as_ref()?)));
+    let text: String = lines.chain(project.expand.then(|| "expand = true\n".to_owned())).collect();
     File::create_new(FILE_NAME).and_then(|mut file| file.write_all(text.as_bytes())).context(FILE_NAME)?;
-    Ok(format!("wrote {FILE_NAME}; it holds no values, so commit it"))
+    Ok(format!("wrote {FILE_NAME}, which is safe to commit"))
 }
 
+/// What to do first comes last, next to the prompt.
 fn next_steps(client: &Client, project: &Project, plan: &Plan, conflict: Option<&Conflict>) -> Vec<String> {
     let choice = if project.environment.is_some() { "" } else { "-e ENVIRONMENT" };
     let run = ShellCommand::new("run").literal(choice).literal("-- PROGRAM");
-    let mut steps = vec![format!("Start your program:  {run}")];
-    steps.extend(conflict.map(Conflict::next_step));
+    let mut steps = plan.advice.clone();
     if let Ok(default) = project.environment() {
         steps.extend(plan.colleague_step(client, &default));
     }
-    steps.extend_from_slice(&plan.advice);
+    steps.extend(conflict.map(Conflict::next_step));
+    steps.push(format!("Start your program:  {run}"));
     steps
 }

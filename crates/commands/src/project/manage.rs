@@ -8,7 +8,8 @@ use clap::{ArgGroup, Args, Subcommand};
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::owners::SetAccessRequest;
 use hyperion_vault_api::projects::{
-    DeleteProjectRequest, EnvironmentRequest, ProjectOwnersRequest, PutProjectRequest, RenameProjectRequest,
+    DeleteProjectRequest, EnvironmentRequest, ProjectOwnersRequest, ProjectSettingsRequest,
+    PutProjectRequest, RenameProjectRequest,
 };
 use hyperion_vault_api::temporary::TemporaryAccessRequest;
 
@@ -23,6 +24,10 @@ use crate::duration::parse_secs;
 use crate::failure::{keep_for_hint, with_hint};
 use crate::output::{self, Format, printable, report_error};
 use crate::remote::{MountRemote, block_on};
+
+/// The options of `project edit` that make another request than the settings do.
+const OWNER_OPTIONS: [&str; 5] =
+    ["add_owner", "add_owner_group", "remove_owner", "remove_owner_group", "owners_may_invite"];
 
 /// Manage projects, their owners, and who has access to them.
 ///
@@ -91,13 +96,17 @@ struct Create {
     options: ChangeOptions,
 }
 
-/// Change a project's owners, and whether they may invite people. Requires an admin token.
+/// Change a project's settings or owners.
+///
+/// An owner can set --expand and --mask, which then apply to everyone who uses the project's environments, with or without
+/// a project file. The other options require an admin token.
 ///
 /// A removed owner keeps their own grants, and the tokens and CI logins that they created. The command lists them.
 #[derive(Args)]
 #[command(
     group(ArgGroup::new("change").required(true).multiple(true)),
-    after_help = "Example:
+    after_help = "Examples:
+  hyperion-vault project edit shop --expand true --mask true
   hyperion-vault project edit shop --add-owner-group shop-leads --owners-may-invite true"
 )]
 struct Edit {
@@ -118,6 +127,12 @@ struct Edit {
     /// Whether owners may invite new users
     #[arg(long, value_name = "BOOL", group = "change")]
     owners_may_invite: Option<bool>,
+    /// Whether references such as `${NAME}` in the project's values are replaced
+    #[arg(long, value_name = "BOOL", group = "change", conflicts_with_all = OWNER_OPTIONS)]
+    expand: Option<bool>,
+    /// Whether `run` hides the values in its program's output
+    #[arg(long, value_name = "BOOL", group = "change", conflicts_with_all = OWNER_OPTIONS)]
+    mask: Option<bool>,
     #[command(flatten)]
     ending: EndKept,
     #[command(flatten)]
@@ -210,7 +225,7 @@ pub fn run(args: &ProjectArgs) -> anyhow::Result<()> {
 }
 
 async fn create(client: &Client, args: &Create) -> anyhow::Result<()> {
-    let send = async |dry_run: bool| {
+    let send = async |client: &Client, dry_run: bool| {
         let names = args.environment.iter().cloned();
         let request = PutProjectRequest {
             environments: names
@@ -227,8 +242,19 @@ async fn create(client: &Client, args: &Create) -> anyhow::Result<()> {
     args.options.run(client, copies_values.then_some("yes"), send).await.map(drop)
 }
 
+async fn edit_settings(client: &Client, args: &Edit) -> anyhow::Result<()> {
+    let send = async |client: &Client, dry_run: bool| {
+        let request = ProjectSettingsRequest { expand: args.expand, mask: args.mask, dry_run };
+        client.set_project_settings(&args.name, &request).await
+    };
+    args.options.run(client, None, send).await.map(drop)
+}
+
 async fn edit(client: &Client, args: &Edit) -> anyhow::Result<()> {
-    let send = async |dry_run: bool| {
+    if args.expand.is_some() || args.mask.is_some() {
+        return edit_settings(client, args).await;
+    }
+    let send = async |client: &Client, dry_run: bool| {
         let request = ProjectOwnersRequest {
             add_people: args.add_owner.clone(),
             add_groups: args.add_owner_group.clone(),
@@ -292,7 +318,7 @@ async fn set_lasting(client: &Client, args: &Grant, request: &SetAccessRequest) 
 }
 
 async fn rename(client: &Client, remote: &MountRemote, args: &Rename) -> anyhow::Result<()> {
-    let send = async |dry_run: bool| {
+    let send = async |client: &Client, dry_run: bool| {
         let request = RenameProjectRequest { environment: None, to: args.to.clone(), dry_run };
         client.rename_project(&args.name, &request).await
     };
@@ -310,7 +336,7 @@ async fn rename(client: &Client, remote: &MountRemote, args: &Rename) -> anyhow:
 }
 
 async fn delete(client: &Client, args: &Delete) -> anyhow::Result<()> {
-    let send = async |dry_run: bool| {
+    let send = async |client: &Client, dry_run: bool| {
         let request = DeleteProjectRequest { environment: None, keep_secrets: args.keep_secrets, dry_run };
         client.delete_project(&args.name, &request).await
     };

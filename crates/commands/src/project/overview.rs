@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::older_servers::explain;
 use super::{previews, temporary};
 use crate::failure::with_hint;
-use crate::output::{self, Format, or_dash, printable, table, whole_secs};
+use crate::output::{self, Format, or_dash, table, whole_secs};
 
 const TOKENLESS: &str =
     "Every allowed address can also read every environment without a token (VAULT_READ_AUTH=none).";
@@ -71,13 +71,15 @@ async fn members(client: &Client, project: &str, format: &Format) -> anyhow::Res
 fn describe(Overview { details, access, temporary, previews }: &Overview) -> String {
     let project = &details.project;
     let invitations = if project.owners_may_invite { "by owners and admins" } else { "by admins" };
-    let heading = [
+    let mut heading = vec![
         format!("project      {}", path(project)),
         format!("owners       {}", owners(project)),
         format!("invitations  {invitations}"),
     ];
+    heading.extend(details.expand.then(|| "references   expanded".to_owned()));
+    heading.extend(details.mask.then(|| "run output   masked".to_owned()));
     let mut parts = vec![
-        heading.map(|line| printable(&line)).join("\n"),
+        super::lines(&heading),
         table(
             ["ENVIRONMENT", "YOUR ACCESS", "READ ROLE", "WRITE ROLE"],
             project.environments.iter().map(environment_row),

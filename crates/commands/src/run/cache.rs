@@ -1,4 +1,4 @@
-//! An encrypted copy of the program's values, for starting while the vault is unreachable.
+//! An encrypted copy of the program's secrets, for starting while the vault is unreachable.
 //!
 //! Each entry is a file named after its sources and its key. The key is derived from the token or a key file.
 
@@ -20,12 +20,13 @@ use hyperion_vault_platform::{OsEntropy, SystemClock, dirs, private};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
+pub(super) use self::format::Contents;
 use super::{bounded, files, report_from_background};
 use crate::duration::{format_secs, parse_secs};
 use crate::failure::UsageError;
 use crate::input::{TOKEN_FILE_BYTES_MAX, read_bytes};
-use crate::remote::Remote;
-use crate::sources::{Snapshot, Sources, Value};
+use crate::remote::{MountRemote, Remote};
+use crate::sources::{Snapshot, Sources};
 
 const ENTRY_BYTES_MAX: u64 = 64 << 20;
 const SUFFIX: &str = ".run-cache";
@@ -83,6 +84,12 @@ impl Cache {
         }
     }
 
+    /// Whether `--cache` has stored anything for these sources.
+    pub(super) fn has_entry(args: &CacheArgs, remote: &MountRemote, sources: &Sources) -> bool {
+        let open = |secs| Cache::new(args, secs, &remote.connection, remote.mount(), sources).ok();
+        args.cache.and_then(open).is_some_and(|cache| cache.path().exists())
+    }
+
     fn new(
         args: &CacheArgs,
         age_secs_max: u64,
@@ -124,11 +131,11 @@ impl Cache {
         Duration::from_secs(self.age_max.get()) / 2
     }
 
-    /// Returns the values and their age.
-    pub(super) fn load(&self) -> anyhow::Result<(Vec<Value>, Seconds)> {
+    /// Returns the entry and its age.
+    pub(super) fn load(&self) -> anyhow::Result<(Contents, Seconds)> {
         ensure!(self.path().exists(), "it has no entry for these sources and this token or key");
         let opened = self.key.open(&self.identity, &read_bytes(&self.path(), ENTRY_BYTES_MAX)?);
-        let (Header { stored_at, expires_at }, values) = opened.context("its entry is damaged")?;
+        let (Header { stored_at, expires_at }, contents) = opened.context("its entry is damaged")?;
         let now = SystemClock.now();
         let expires_at = expires_at.min(stored_at.plus(self.age_max));
         self.erase(is_expired);
@@ -138,11 +145,11 @@ impl Cache {
             "its entry is older than {}",
             format_secs(expires_at.since(stored_at).get())
         );
-        Ok((values, now.since(stored_at)))
+        Ok((contents, now.since(stored_at)))
     }
 
     /// A failure is only reported, because the program has its values.
-    pub(super) fn store(&mut self, values: &[Value], read: &Snapshot) {
+    pub(super) fn store(&mut self, read: &Snapshot) {
         self.erase(is_expired);
         if read.is_temporary && !self.is_suspended {
             report_from_background(
@@ -153,12 +160,12 @@ impl Cache {
         if read.is_temporary {
             // An earlier entry comes from lasting access that has since been taken away.
             self.erase_entry();
-        } else if let Err(error) = self.write(values) {
+        } else if let Err(error) = self.write(read) {
             report_from_background(&format!("warning: failed to update the cache: {error:#}"));
         }
     }
 
-    fn write(&mut self, values: &[Value]) -> anyhow::Result<()> {
+    fn write(&mut self, read: &Snapshot) -> anyhow::Result<()> {
         if let Some(remote) = &self.remote {
             self.key = key_from_token(remote)?.context("the token was removed")?;
         }
@@ -166,7 +173,7 @@ impl Cache {
         let mut nonce = [0; NONCE_BYTES];
         OsEntropy.fill(&mut nonce);
         let header = Header { stored_at, expires_at: stored_at.plus(self.age_max) };
-        let sealed = self.key.seal(&self.identity, header, nonce, values);
+        let sealed = self.key.seal(&self.identity, header, nonce, &read.to_parts()?);
         let sealed = sealed
             .filter(|sealed| sealed.len() as u64 <= ENTRY_BYTES_MAX)
             .context("the values are too large")?;
@@ -186,7 +193,7 @@ impl Cache {
     }
 
     /// Erases the values of these sources, under every key.
-    pub(super) fn erase_entry(&self) {
+    fn erase_entry(&self) {
         self.erase(|path| {
             path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(&self.identity))
         });

@@ -7,17 +7,19 @@ use std::time::Duration;
 
 use anyhow::Context;
 use hyperion_vault_api::client::Client;
-use hyperion_vault_platform::process::{ForwardedSignals, Program, Signal, Termination};
+use hyperion_vault_platform::process::{ForwardedSignals, Signal, Termination};
 use tokio::time::{Instant, sleep_until};
 
 use super::cache::Cache;
 use super::certificates::Certificates;
 use super::changes::{Digests, list};
+use super::child::Child;
 use super::files::Files;
 use super::lease_renewal::Ending;
 use super::leases::{LeaseEvent, Leases};
+use super::mask::Mask;
 use super::poller::{Polled, Poller};
-use super::{OnRotate, RunArgs, child, first_read, report_from_background, variables};
+use super::{OnRotate, RunArgs, first_read, report_from_background, variables};
 use crate::collection::ReadError;
 use crate::remote::MountRemote;
 use crate::sources::{Snapshot, Sources, Value};
@@ -28,7 +30,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 pub(super) struct Runner<'a> {
     args: &'a RunArgs,
     sources: Sources,
-    program: Program,
+    child: Child,
+    mask: Option<Mask>,
     /// `None` if nothing follows the secrets, because connection buffers may still contain them.
     poller: Option<Poller<'a>>,
     leases: &'a mut Leases,
@@ -63,9 +66,9 @@ impl<'a> Runner<'a> {
         let mut cache = Cache::open(&args.cache, &remote.connection, client.mount(), &sources)?;
         let files = Files::create(&sources.files, args.files_dir.as_deref())?;
         let (mut values, mut snapshot) =
-            first_read::from_vault_or_cache(args, &sources, &client, cache.as_ref()).await?;
+            first_read::from_vault_or_cache(args, &mut sources, &client, cache.as_ref()).await?;
         // The first check avoids creating credentials for a program that cannot start.
-        variables::for_program(&values, &sources.files, files.directory(), &args.program)?;
+        variables::for_program(&values, &sources, files.directory(), &args.program)?;
         let certificates =
             Certificates::issue(&remote.connection, &sources.certificates, args.certificate_ttl).await?;
         let follows =
@@ -73,7 +76,7 @@ impl<'a> Runner<'a> {
         let mut has_leases_in_files = false;
         if let Some(snapshot) = &mut snapshot {
             if let Some(cache) = &mut cache {
-                cache.store(&values, snapshot);
+                cache.store(snapshot);
             }
             if follows {
                 sources.remember(snapshot)?;
@@ -84,11 +87,13 @@ impl<'a> Runner<'a> {
             has_leases_in_files =
                 !Digests::of(&values).differences(&without_leases).is_disjoint(&sources.files);
         }
-        let environment = variables::for_program(&values, &sources.files, files.directory(), &args.program)?;
+        let environment = variables::for_program(&values, &sources, files.directory(), &args.program)?;
+        let mut mask = args.mask.is_on(sources.mask).then(|| Mask::new(&values)).transpose()?;
         files.write(values.iter())?;
         Ok(Runner {
             args,
-            program: child::spawn(args, &environment).await?,
+            child: Child::spawn(args, &environment, mask.as_mut()).await?,
+            mask,
             poller: (follows && !sources.names().is_empty()).then(|| {
                 Poller::start(
                     args,
@@ -115,7 +120,7 @@ impl<'a> Runner<'a> {
         loop {
             let ended = match self.next(signals).await? {
                 Event::Exited(status) => Some(status),
-                Event::Signalled(number) => child::send(&self.program, number).map(|()| None)?,
+                Event::Signalled(number) => self.child.send(number).map(|()| None)?,
                 Event::LeaseEnding(ending) => self.handle_ending(ending).map(|()| None)?,
                 Event::Polled(polled) => match self.handle_poll(*polled) {
                     true => self.deliver(signals).await?,
@@ -124,7 +129,7 @@ impl<'a> Runner<'a> {
                 Event::DeliveryDue => self.deliver(signals).await?,
             };
             if let Some(status) = ended {
-                return Ok(Termination::from_status(status, self.program.had_terminal()));
+                return self.child.finish(status, signals).await;
             }
         }
     }
@@ -138,7 +143,7 @@ impl<'a> Runner<'a> {
         };
         Ok(tokio::select! {
             biased;
-            status = self.program.ended() => Event::Exited(status.context(child::WAIT_FAILED)?),
+            status = self.child.ended() => Event::Exited(status?),
             number = signals.next() => Event::Signalled(number),
             event = self.leases.next() => match event {
                 LeaseEvent::Ending(ending) => Event::LeaseEnding(ending),
@@ -184,10 +189,7 @@ impl<'a> Runner<'a> {
         self.sources.remember(&mut snapshot)?;
         // The cache has what a new start would read, because a secret may have disappeared when access was withdrawn.
         if let Some(cache) = &mut self.cache {
-            match snapshot.variables(&self.sources.without_memory(), Vec::new()) {
-                Ok(current) => cache.store(&current.list, &snapshot),
-                Err(_) => cache.erase_entry(),
-            }
+            cache.store(&snapshot);
         }
         self.snapshot = Some(snapshot);
         Ok(values.into_iter().filter(|value| value.is_kept).map(|value| value.name).collect())
@@ -200,7 +202,7 @@ impl<'a> Runner<'a> {
             OnRotate::Ignore if !self.has_leases_in_files => report("use --on-rotate restart to replace it"),
             OnRotate::Signal(number) if !self.has_leases_in_files => {
                 report("signalling the program");
-                child::send(&self.program, number)?;
+                self.child.send(number)?;
             }
             _ => {
                 report("replacing it");
@@ -236,11 +238,11 @@ impl<'a> Runner<'a> {
             OnRotate::Ignore => report_from_background(&format!("{changed} changed{unreached}")),
             OnRotate::Signal(number) => {
                 report_from_background(&format!("{changed} changed; signalling the program{unreached}"));
-                child::send(&self.program, number)?;
+                self.child.send(number)?;
             }
             OnRotate::Restart => {
                 report_from_background(&format!("{changed} changed; restarting the program"));
-                let ended = child::restart(&mut self.program, self.args, &environment, signals).await;
+                let ended = self.child.restart(self.args, &environment, self.mask.as_mut(), signals).await;
                 // Without a restart, nothing shows when the program has stopped using the old leases, so they expire.
                 self.leases.revoke_previous();
                 return ended;
@@ -256,13 +258,16 @@ impl<'a> Runner<'a> {
         let environment = self.environment(&values)?;
         let digests = Digests::of(&values);
         let changed = digests.differences(&self.delivered);
+        if let Some(mask) = &mut self.mask {
+            mask.update(&values)?;
+        }
         self.files.write(values.iter().filter(|value| changed.contains(&value.name)))?;
         self.delivered = digests;
         Ok((changed, environment))
     }
 
     fn environment(&self, values: &[Value]) -> anyhow::Result<Vec<Value>> {
-        variables::for_program(values, &self.sources.files, self.files.directory(), &self.args.program)
+        variables::for_program(values, &self.sources, self.files.directory(), &self.args.program)
     }
 }
 

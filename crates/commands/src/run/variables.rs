@@ -1,6 +1,6 @@
 //! Checks the child's variables before it is started, so that a restart does not stop a program that it cannot replace.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::HashSet;
 use std::ffi::OsString;
 use std::io;
 use std::path::Path;
@@ -10,19 +10,24 @@ use hyperion_vault_platform::process::{environment_bytes_max, variable_bytes_max
 
 use crate::failure::SpawnError;
 use crate::input::environment;
-use crate::project::is_restricted;
+use crate::project::{ENVIRONMENT_VARIABLE, is_restricted};
 use crate::remote::CREDENTIAL_VARIABLES;
-use crate::sources::{Selector, Value};
+use crate::sources::{Selector, Sources, Value};
 
-/// Returns the checked environment, in which each of `files` is set to its path in `directory`.
+/// Returns the checked environment, in which each file's variable is set to its path in `directory`.
 pub(super) fn for_program(
     values: &[Value],
-    files: &BTreeSet<String>,
+    sources: &Sources,
     directory: &Path,
     program: &[OsString],
 ) -> anyhow::Result<Vec<Value>> {
     let mut values = values.to_vec();
-    for name in files {
+    if let Some(environment) = &sources.environment
+        && values.iter().all(|value| value.name != ENVIRONMENT_VARIABLE)
+    {
+        values.push(Value::given(ENVIRONMENT_VARIABLE, environment.as_bytes(), "`run`"));
+    }
+    for name in &sources.files {
         let value = values.iter_mut().find(|value| value.name == *name);
         let value = value.with_context(|| format!("no source defines {name}; use --file {name}=SECRET"))?;
         value.bytes = directory.join(name).into_os_string().into_encoded_bytes().into();

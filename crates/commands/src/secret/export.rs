@@ -14,6 +14,7 @@ use super::omissions;
 use crate::collection::ReadError;
 use crate::output;
 use crate::output::report_error;
+use crate::project::Setting;
 use crate::remote::MountRemote;
 use crate::sources::{Named, Naming, SourceArgs, Sources};
 
@@ -111,6 +112,10 @@ pub(crate) async fn export_sources(
         _ => Naming::Keys,
     };
     let snapshot = sources.read(client.clone(), naming).await.map_err(ReadError::hinted)?;
+    if let Some(names) = snapshot.personal_names() {
+        report_error(&format!("not exporting your personal {names}"));
+    }
+    snapshot.warnings(&[Setting::Expand]).iter().for_each(|warning| report_error(warning));
     for warning in omissions::hidden_folders(client, snapshot.collections(), "exported", false).await {
         report_error(&warning);
     }

@@ -184,7 +184,8 @@ impl<'a> Expander<'a> {
                     Some(field) => find_field(secret, field)?,
                     None => Some(primary_value(secret)),
                 };
-                bytes.map(|bytes| (bytes, self.sources.expand && template::is_allowed_in(secret)))
+                let is_expanded = self.sources.expands(&secrets.full_path(name));
+                bytes.map(|bytes| (bytes, is_expanded && template::is_allowed_in(secret)))
             }
         };
         Ok(found.ok_or_else(|| anyhow!("no such field"))?)

@@ -31,9 +31,9 @@ pub(crate) enum Version {
 
 pub(super) struct Secrets {
     /// The mount of bare names.
-    mount: String,
+    pub(super) mount: String,
     /// Single secrets that were read for an assignment or a reference.
-    named: Vec<Collection>,
+    pub(super) named: Vec<Collection>,
     /// One per name in the layers, in the same order.
     pub(super) collections: Vec<Collection>,
 }

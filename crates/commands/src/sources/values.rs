@@ -10,7 +10,7 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 use super::secrets::Secrets;
-use super::{Selector, Sources, template};
+use super::{Overrides, Selector, Sources, template};
 use crate::collection::{Collection, Environment};
 use crate::output::{self, Format, or_dash, table};
 
@@ -64,9 +64,10 @@ impl Value {
         Value { is_engine_login: true, ..Value::literal(name, Zeroizing::new(text.into()), path, rank) }
     }
 
-    pub(crate) fn cached(name: &str, bytes: &[u8]) -> Value {
+    /// Makes a value that was not read from the vault.
+    pub(crate) fn given(name: &str, bytes: &[u8], source: &str) -> Value {
         let rank = Rank { precedence: 0, selector: Selector::CommandLine };
-        Value::literal(name.to_owned(), Zeroizing::new(bytes.to_vec()), "the cache", rank)
+        Value::literal(name.to_owned(), Zeroizing::new(bytes.to_vec()), source, rank)
     }
 
     fn literal(name: String, bytes: Zeroizing<Vec<u8>>, source: &str, rank: Rank) -> Value {
@@ -129,10 +130,12 @@ impl Values {
             let rank = Rank { precedence: sources.layers.len(), selector: *selector };
             let value = Value::new(assignment.name.clone(), bytes, secret, rank);
             let is_engine_login = secrets.is_engine_login(&secret.name);
-            values.set(Value { source: assignment.source(), is_engine_login, ..value });
+            let is_template = value.is_template && sources.expand;
+            values.set(Value { source: assignment.source(), is_engine_login, is_template, ..value });
         }
-        values.add_personal(sources);
-        values.list.iter_mut().for_each(|value| value.is_template &= sources.expand);
+        if sources.overrides != Overrides::Withheld {
+            values.add_personal(sources);
+        }
         for (name, text) in &sources.templates {
             let rank = Rank { precedence: sources.layers.len() + 1, selector: Selector::CommandLine };
             let value =
@@ -160,6 +163,9 @@ impl Values {
                     layer.into_iter().try_for_each(|collection| values.add_keys(collection, rank))?
                 }
             }
+        }
+        for value in &mut values.list {
+            value.is_template &= sources.expands(&secrets.full_path(&value.source));
         }
         values.keep_missing(&sources.previous, secrets);
         Ok(values)
@@ -240,7 +246,7 @@ impl Values {
             if current.is_none_or(|current| current.selector == Selector::ProjectFile) {
                 let value =
                     Value::literal(name.to_owned(), Zeroizing::new(entry.text().into()), "(personal)", rank);
-                self.set(Value { is_template: true, ..value });
+                self.set(Value { is_template: sources.expand, ..value });
             }
         }
     }

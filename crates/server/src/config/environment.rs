@@ -72,12 +72,13 @@ pub(super) struct Environment {
 }
 
 /// Variables of the CLI client. They cause no warning, because a server is often started from the same shell.
-pub(super) const CLIENT_VARIABLES: [&str; 13] = [
+pub(super) const CLIENT_VARIABLES: [&str; 14] = [
     "VAULT_ADDR",
     "VAULT_CACERT",
     "VAULT_CA_FINGERPRINT",
     "VAULT_CLIENT_CERT",
     "VAULT_CLIENT_KEY",
+    "VAULT_ENVIRONMENT",
     "VAULT_JWT_FILE",
     "VAULT_LOGIN_MOUNT",
     "VAULT_LOGIN_ROLE",

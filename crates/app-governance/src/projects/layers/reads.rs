@@ -1,16 +1,16 @@
-//! Tells clients which layers to merge, and when they have taken one away.
+//! Tells clients which environment a secret belongs to, and which layers to merge.
 
-use hyperion_vault_app::access::layers::{project_row, reach};
+use hyperion_vault_app::access::layers::reach;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
-use hyperion_vault_app::state::replica::request;
+use hyperion_vault_app::secrets::environments::project_row;
 use hyperion_vault_core::auth::ClusterSetting;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Operation, SecretPermit};
 use hyperion_vault_core::project::{Environment, Layer, Project, Reach};
 use hyperion_vault_core::state::table::secrets;
 
-use crate::projects::{Inherited, LayerSummary, Projects};
+use crate::projects::{EnvironmentOfSecret, LayerSummary, Projects, environment_ids};
 
 impl Projects {
     pub fn reach(
@@ -22,38 +22,35 @@ impl Projects {
         reach(view, &self.grants, project, environment)
     }
 
-    /// Returns what the permit's secret inherits, if anything. A preview also inherits the map of its environment.
-    pub fn inherited_by(&self, permit: &SecretPermit) -> Result<Option<Inherited>, AppError> {
+    /// Returns the environment of the permit's secret, if it has one. A preview also inherits the map of its environment.
+    pub fn environment_of(&self, permit: &SecretPermit) -> Result<Option<EnvironmentOfSecret>, AppError> {
         let view = self.replica.view();
         let name = permit.name_for(Operation::Read)?;
         let Some(row) = project_row(&view, name)? else { return Ok(None) };
         let ClusterSetting::Project(project) = &row.setting else { return Ok(None) };
-        let Some(environment) = project.environment_at(name) else { return Ok(None) };
+        let Some(environment) = project.environment_at(name) else {
+            let Some(found) = missing_map_above(&view, project, name)? else { return Ok(None) };
+            return Ok(self.grants.verified(Some(row))?.map(|_| found));
+        };
         let mut layers = Projects::layers_of(&view, environment, &self.reach(&view, project, environment)?)?;
         let own = project.path_of(&environment.name).map_err(AppError::internal)?;
-        if environment.previews.is_some() && own != *name && secrets::exists(&*view, &own)? {
-            layers.push(LayerSummary { path: own.to_string(), is_folder: false, is_lost: false });
+        let has_previews = environment.previews.is_some();
+        let exists = own == *name || secrets::exists(&*view, &own)?;
+        let is_deleted = !exists && !secrets::deleted_by_name(&*view, &own, None, 1)?.is_empty();
+        if has_previews && own != *name && (exists || is_deleted) {
+            layers.push(LayerSummary { path: own.to_string(), is_folder: false, is_lost: is_deleted });
         }
-        if layers.is_empty() {
-            return Ok(None);
-        }
-        let inherited = Inherited {
+        let found = EnvironmentOfSecret {
             project: project.folder.to_string(),
             environment: environment.name.to_string(),
+            id: environment_ids::shown(&view, project, environment)?,
             layers,
+            expand: project.expand.is_some(),
+            mask: project.mask.is_some(),
+            has_map: has_previews || exists || is_deleted,
+            has_renames: project.renames.is_some(),
         };
-        Ok(self.grants.verified(Some(row))?.map(|_| inherited))
-    }
-
-    /// Tells the caller who has just deleted or moved `name` if a layer went with it.
-    pub fn notify_of_lost_layer(&self, name: &SecretName) {
-        // The change has been made, so a failed check must not fail the request.
-        if let Ok(Some(layer)) = lost_layer(&self.replica.view(), name) {
-            request::notify(format!(
-                "{layer} was a layer; programs that inherit it will fail to start until it is back, or an owner \
-                 removes the layer"
-            ));
-        }
+        Ok(self.grants.verified(Some(row))?.map(|_| found))
     }
 
     pub(in crate::projects) fn layers_of(
@@ -75,15 +72,24 @@ impl Projects {
     }
 }
 
-/// Returns the layer that held `name`, if it has no secret left. The row is not verified, because a notice grants nothing.
-fn lost_layer(view: &View, name: &SecretName) -> Result<Option<SecretName>, AppError> {
-    let Some(row) = project_row(view, name)? else { return Ok(None) };
-    let ClusterSetting::Project(project) = &row.setting else { return Ok(None) };
-    let Some(layer) = project.environment_at(name).filter(|it| project.is_layer(it)) else { return Ok(None) };
-    let path = project.path_of(&layer.name).map_err(AppError::internal)?;
-    let prefix = format!("{path}/");
-    let scope = secrets::Scope { mount: path.mount(), prefix: &prefix };
-    let remains = secrets::exists(&**view, &path)?
-        || (layer.is_folder && !secrets::page(&**view, scope, None, 1)?.is_empty());
-    Ok((!remains).then_some(path))
+/// A client that finds no map reads the folder of that name, and must learn that its secrets are not the environment.
+fn missing_map_above(
+    view: &View,
+    project: &Project,
+    name: &SecretName,
+) -> Result<Option<EnvironmentOfSecret>, AppError> {
+    let rest = name.as_qualified().strip_prefix(project.folder.as_qualified());
+    let above = rest.and_then(|rest| project.environment(rest.strip_prefix('/')?.split_once('/')?.0));
+    let Some(environment) = above else { return Ok(None) };
+    let map = project.path_of(&environment.name).map_err(AppError::internal)?;
+    Ok((!secrets::exists(&**view, &map)?).then(|| EnvironmentOfSecret {
+        project: project.folder.to_string(),
+        environment: environment.name.to_string(),
+        id: None,
+        layers: Vec::new(),
+        expand: false,
+        mask: false,
+        has_map: true,
+        has_renames: false,
+    }))
 }

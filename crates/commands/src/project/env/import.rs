@@ -1,9 +1,11 @@
 //! `env import`.
 
+use std::collections::BTreeMap;
+
 use clap::Args;
 use hyperion_vault_api::client::Client;
 use hyperion_vault_formats::keys::key_of;
-use hyperion_vault_formats::{Entries, Variables};
+use hyperion_vault_formats::{Entries, Entry, Variables};
 use serde::Serialize;
 
 use super::impact::{Impact, read_layers};
@@ -13,11 +15,13 @@ use crate::output::{self, or_dash, table};
 use crate::project::environment::{are_equal, material_of};
 use crate::project::{Project, restriction_warning, show_preview};
 use crate::secret::{Change, FileArgs, check_limits, import_note};
+use crate::sources::{Naming, Sources, Value};
 
 /// Replace an environment's variables with those of a file.
 ///
 /// Shows a preview without values and asks for confirmation. Reads the same formats as `secret import`. A value that
-/// the environment already inherits stays inherited, and its layers are never changed.
+/// the environment already inherits stays inherited, and its layers are never changed. A value that `env export` got by
+/// expanding a reference, or from another source of the project file, is not copied into the environment.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault env import -e staging staging.env --dry-run
@@ -35,18 +39,18 @@ pub(super) struct ImportArgs {
     options: WriteOptions,
 }
 
-#[derive(Serialize)]
-struct Row {
-    name: String,
-    change: &'static str,
-    note: Option<String>,
+#[derive(PartialEq, Eq, Serialize)]
+pub(super) struct Row {
+    pub(super) name: String,
+    pub(super) change: &'static str,
+    pub(super) note: Option<String>,
 }
 
 #[derive(Serialize)]
-struct Report {
+pub(super) struct Report {
     #[serde(flatten)]
-    outcome: Outcome,
-    variables: Vec<Row>,
+    pub(super) outcome: Outcome,
+    pub(super) variables: Vec<Row>,
 }
 
 pub(super) async fn run(client: &Client, project: &Project, args: &ImportArgs) -> anyhow::Result<()> {
@@ -56,9 +60,12 @@ pub(super) async fn run(client: &Client, project: &Project, args: &ImportArgs) -
     let stored = read_stored(client, &map).await?;
     let mut layers = read_layers(client, project).await?;
     layers.retain(|(name, _)| *name != map);
-    let (after, variables) = plan(&file, &stored.entries, &layers, args.merge)?;
+    let exported = Exported::read(client, project, &stored.entries, &layers).await;
+    let (after, variables) = plan(&file, &stored.entries, &layers, &exported, args.merge)?;
     check_limits(&map, &material_of(&after)?)?;
-    let warnings = Impact { client, project, map: &map, before: &stored.entries }.of_removal(&after).await;
+    let mut warnings =
+        Impact { client, project, map: &map, before: &stored.entries }.of_removal(&after).await;
+    warnings.extend(copy_warnings(project, &map, &stored.entries, &layers, &after));
     remarks.extend(warnings.iter().map(|warning| format!("warning: {warning}")));
     remarks.extend(file.iter().filter_map(|(key, entry)| restriction_warning(&map, key, entry.text())));
 
@@ -79,16 +86,84 @@ pub(super) async fn run(client: &Client, project: &Project, args: &ImportArgs) -
     })
 }
 
+/// What `env export` prints, by variable, if that can differ from the stored values.
+#[derive(Default)]
+pub(super) struct Exported(BTreeMap<String, Value>);
+
+impl Exported {
+    /// An import must work while a reference is broken or a source is unreadable, so a failure gives no values.
+    /// [`copy_warnings`] then names what the import copies.
+    async fn read(
+        client: &Client,
+        project: &Project,
+        stored: &Entries,
+        layers: &[(String, Entries)],
+    ) -> Self {
+        let mut entries = layers.iter().map(|(_, layer)| layer).chain([stored]).flat_map(Entries::iter);
+        if project.env.is_empty() && !entries.any(|(_, entry)| has_reference(entry)) {
+            return Exported::default();
+        }
+        let exportable = Project { files: Vec::new(), leases: Vec::new(), ..project.clone() };
+        let Ok(sources) = Sources::shared(&exportable) else { return Exported::default() };
+        let snapshot = sources.read(client.clone(), Naming::Variables).await.ok();
+        let values = snapshot.and_then(|snapshot| snapshot.values.ok()).unwrap_or_default();
+        Exported(values.list.into_iter().map(|value| (value.name.clone(), value)).collect())
+    }
+
+    /// Returns where the variable gets this value from, if it already has it.
+    fn source_of(&self, variable: &str, entry: &Entry) -> Option<&str> {
+        self.0
+            .get(variable)
+            .filter(|value| *value.bytes == entry.text().as_bytes())
+            .map(|value| &*value.source)
+    }
+}
+
+fn has_reference(entry: &Entry) -> bool {
+    entry.text().contains("${")
+}
+
+fn find_inherited<'a>(layers: &'a [(String, Entries)], key: &str) -> Option<(&'a String, &'a Entry)> {
+    layers.iter().rev().find_map(|(name, layer)| Some((name, layer.get(key_of(layer, key)?)?)))
+}
+
+/// Names the new values that may be copies of other secrets, because the export has since been edited or is out of date.
+fn copy_warnings(
+    project: &Project,
+    map: &str,
+    stored: &Entries,
+    layers: &[(String, Entries)],
+    after: &Entries,
+) -> Vec<String> {
+    let is_new = |(key, entry): &(&str, &Entry)| stored.get(key).is_none_or(|old| old.text() != entry.text());
+    let warning = |(key, entry): (&str, &Entry)| {
+        let name = Variables::default().for_key(key).ok()?;
+        if let Some(given) = project.env.iter().find(|given| given.name == name) {
+            return Some(format!(
+                "{name} will be stored in {map}, although the project file takes it from {}",
+                given.secret
+            ));
+        }
+        let old = stored.get(key).or_else(|| find_inherited(layers, key).map(|(_, old)| old))?;
+        (has_reference(old) && !has_reference(entry)).then(|| {
+            format!(
+                "{name} will lose its references, and may then hold copies of other secrets; to keep them, edit the \
+                 output of `env export --stored`"
+            )
+        })
+    };
+    after.iter().filter(is_new).filter_map(warning).collect()
+}
+
 /// Returns the new map and its preview. Stored keys keep their spelling, and unchanged values their type.
-fn plan(
+pub(super) fn plan(
     file: &Entries,
     stored: &Entries,
     layers: &[(String, Entries)],
+    exported: &Exported,
     merge: bool,
 ) -> anyhow::Result<(Entries, Vec<Row>)> {
-    let inherited = |key: &str| {
-        layers.iter().rev().find_map(|(name, layer)| Some((name, layer.get(key_of(layer, key)?)?)))
-    };
+    let inherited = |key: &str| find_inherited(layers, key);
     let mut after = Entries::default();
     let mut rows = Vec::new();
     let mut variables = Variables::default();
@@ -96,13 +171,17 @@ fn plan(
         let name = variables.for_key(key)?;
         anyhow::ensure!(!entry.is_base64() && !entry.text().contains('\0'), "{name} is not text");
         let key = key_of(stored, key).unwrap_or(key);
-        let (change, kept, origin) = match (stored.get(key), inherited(key)) {
-            (Some(old), _) if old.text() == entry.text() => (Change::Same.as_str(), Some(old), None),
-            (Some(_), _) => (Change::Changed.as_str(), Some(entry), None),
-            (None, Some((layer, old))) if old.text() == entry.text() => {
+        let (change, kept, origin) = match (stored.get(key), inherited(key), exported.source_of(&name, entry))
+        {
+            (Some(old), ..) if old.text() == entry.text() => (Change::Same.as_str(), Some(old), None),
+            (None, Some((layer, old)), _) if old.text() == entry.text() => {
                 ("inherited", None, Some(format!("from {layer}")))
             }
-            (None, layer) => {
+            (old, _, Some(source)) => {
+                (Change::Same.as_str(), old, Some(format!("not copied; it gets this value through {source}")))
+            }
+            (Some(_), _, None) => (Change::Changed.as_str(), Some(entry), None),
+            (None, layer, None) => {
                 (Change::New.as_str(), Some(entry), layer.map(|(layer, _)| format!("overrides {layer}")))
             }
         };

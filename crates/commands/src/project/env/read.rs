@@ -11,9 +11,9 @@ use super::check_name;
 use crate::collection::ReadError;
 use crate::failure::{UsageError, with_hint};
 use crate::http_status::{DENIED, INVALID, NOT_FOUND};
-use crate::output::{self, Format, line, table};
+use crate::output::{self, Format, line, report_error, table};
 use crate::project::environment::list_names;
-use crate::project::{Project, parse_selection};
+use crate::project::{Project, Setting, parse_selection};
 use crate::secret::{Change, ExportOptions, Fields, compare, export_sources, print_differences};
 use crate::sources::{Naming, Sources, Value, Values};
 
@@ -52,7 +52,9 @@ pub(super) struct DiffArgs {
 }
 
 async fn read(client: &Client, sources: Sources) -> anyhow::Result<Values> {
-    sources.read(client.clone(), Naming::Variables).await.map_err(ReadError::hinted)?.with_inheritance()
+    let snapshot = sources.read(client.clone(), Naming::Variables).await.map_err(ReadError::hinted)?;
+    snapshot.warnings(&[Setting::Expand]).iter().for_each(|warning| report_error(warning));
+    snapshot.with_inheritance()
 }
 
 fn find<'a>(values: &'a Values, name: &str) -> Option<&'a Value> {

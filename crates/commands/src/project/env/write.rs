@@ -2,6 +2,8 @@
 
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, ensure};
 use clap::Args;
@@ -155,12 +157,17 @@ pub(super) async fn set(client: &Client, project: &Project, args: &SetArgs) -> a
     let value = value.expose();
     ensure!(!value.contains('\0'), "a variable cannot contain a NUL byte");
     if *personal {
-        project.follow_renames(client, !options.dry_run).await?;
+        project.identify_environments(client, !options.dry_run).await?;
         let mut entries = keys::without(&project.personal()?, name);
         entries.insert(name, Zeroizing::new(value.to_owned()))?;
         return save_personal(project, &args.variable, entries, ["set", "set"]);
     }
-    let stored = read_stored(client, &map).await?;
+    let expands = Arc::new(AtomicBool::new(project.expands()));
+    let flag = Arc::clone(&expands);
+    let asking = client.clone().on_environment(move |found| {
+        flag.fetch_or(found.is_ok_and(|record| record.expand), Ordering::Relaxed);
+    });
+    let stored = read_stored(&asking, &map).await?;
     let mut patch = Entries::default();
     patch.insert(key_of(&stored.entries, name).unwrap_or(name), Zeroizing::new(value.to_owned()))?;
     let mut outcome = Outcome { warnings: precedence_warnings(project, name)?, ..options.outcome(&map) };
@@ -168,7 +175,7 @@ pub(super) async fn set(client: &Client, project: &Project, args: &SetArgs) -> a
         let patch = SecretText::new(write(&patch, OutputFormat::Json)?.text);
         outcome.version = Some(patch_map(client, &map, &patch).await.map_err(with_hint)?.version);
     }
-    if (project.expand || !project.expand_from.is_empty()) && value.contains("${") {
+    if expands.load(Ordering::Relaxed) && value.contains("${") {
         let warning =
             "this project expands ${...}, and an invalid reference stops `run`; check with `env list`";
         outcome.warnings.push(warning.to_owned());
@@ -183,6 +190,7 @@ pub(super) async fn unset(client: &Client, project: &Project, args: &UnsetArgs) 
     let Variable { name, personal, options } = &args.variable;
     check_name(name)?;
     if *personal {
+        project.identify_environments(client, false).await?;
         let entries = keys::without(&personal_with(project, name)?, name);
         return save_personal(project, &args.variable, entries, ["remove", "removed"]);
     }
@@ -203,6 +211,8 @@ pub(super) async fn unset(client: &Client, project: &Project, args: &UnsetArgs) 
     }
     if !options.dry_run {
         let patch = SecretText::new(Zeroizing::new(Value::Object(patch).to_string()));
+        // The name may have passed to another environment while the prompt was open.
+        let client = &if asks { stored.if_unchanged(client) } else { client.clone() };
         outcome.version = Some(patch_map(client, map, &patch).await.map_err(with_hint)?.version);
     }
     // A script's token may have just enough uses for the change itself.
@@ -219,6 +229,7 @@ pub(super) async fn rename(client: &Client, project: &Project, args: &MoveArgs) 
     check_name(name)?;
     check_name(to)?;
     let map = project.editable_map()?;
+    project.identify_environments(client, false).await?;
     if *personal {
         let renamed = keys::rename(client.mount(), "", &personal_with(project, name)?, name, to)?;
         return save_personal(project, &args.variable, renamed.entries, ["rename", "renamed"]);
@@ -233,6 +244,11 @@ pub(super) async fn rename(client: &Client, project: &Project, args: &MoveArgs) 
     let warnings = Impact { client, project, map: &map, before: &stored.entries }.of_rename(&renamed).await;
     let value = renamed.entries.get(to).map_or("", |entry| entry.text());
     restriction_warning(&map, to, value).iter().for_each(|warning| report_error(warning));
+    if project.name.is_some() {
+        report_error(&format!(
+            "note: programs, jobs and other people's personal overrides must change {name} themselves"
+        ));
+    }
     report_and_confirm(&warnings, *yes || options.dry_run)?;
     let mut change = format!("{name} to {to} in {map}");
     let also = renamed
@@ -310,7 +326,7 @@ async fn read_with(client: &Client, project: &Project, name: &str) -> anyhow::Re
     })
 }
 
-fn precedence_warnings(project: &Project, name: &str) -> anyhow::Result<Vec<String>> {
+pub(super) fn precedence_warnings(project: &Project, name: &str) -> anyhow::Result<Vec<String>> {
     let mut warnings = Vec::new();
     if project.env.iter().chain(&project.files).any(|given| given.name == name) {
         warnings.push(format!("the project file takes {name} from another source, which takes precedence"));

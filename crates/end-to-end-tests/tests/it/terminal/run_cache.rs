@@ -2,9 +2,11 @@
 
 use std::fs;
 use std::process::Stdio;
+use std::time::Duration;
 
 use hyperion_vault_fixtures::wait;
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::layers::{cli, cli_as, create, stdout};
 use super::running::Running;
@@ -133,4 +135,34 @@ async fn needs_a_separate_key_and_holds_no_leases() {
     let mut offline = tokenless("--cache-key-file key");
     vault.kill();
     assert_eq!(stdout(offline.output().unwrap()), "value\n");
+}
+
+/// Regression: a new override or a full path in `--in` made the cache useless, and a silent server cost 10 s.
+#[test]
+fn applies_current_overrides_while_the_server_hangs() {
+    let vault = Vault::start(&[]);
+    stdout(cli(&vault, "mount create team/kv"));
+    for (map, variables) in [("base", "URL='${WHO}@${/team/kv/shop/dev#WHO}'"), ("dev", "WHO=team")] {
+        let map = format!("/team/kv/shop/{map}");
+        stdout(run_piped(&vault, &["secret", "import", "-", "--into", &map, "--yes"], variables));
+    }
+    stdout(cli(&vault, "project create /team/kv/shop"));
+    stdout(cli(&vault, "project layer /team/kv/shop -e dev --add base --yes"));
+    stdout(cli(&vault, "project edit /team/kv/shop --expand true"));
+    let line = |option: &str| format!("run {CACHE} --in /team/kv/shop -e dev{option} -- printenv URL");
+    assert_eq!(stdout(cli(&vault, &line(""))), "team@team\n");
+    let set = ["env", "set", "WHO", "--personal", "--in", "/team/kv/shop", "-e", "dev"];
+    stdout(run_piped(&vault, &set, "mine"));
+
+    vault.signal("STOP");
+    let started = Instant::now();
+    let runs = ["", " --no-personal"].map(|option| {
+        let mut run = command(&vault, &Vec::from_iter(line(option).split_whitespace()));
+        run.stdout(Stdio::piped()).spawn().unwrap()
+    });
+    let outputs = runs.map(|run| run.wait_with_output().unwrap());
+    let waited = started.elapsed();
+    vault.signal("CONT");
+    assert_eq!(outputs.map(stdout), ["mine@team\n", "team@team\n"]);
+    assert!(waited < Duration::from_secs(8), "{waited:?}");
 }

@@ -1,0 +1,89 @@
+//! Separates a collection's description from its values, so that only the description passes through a JSON library.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::bail;
+use hyperion_vault_api::history::{Material, SecretMaterial};
+use hyperion_vault_api::secrets::Kind;
+use hyperion_vault_api::text::SecretText;
+use hyperion_vault_core::time::Timestamp;
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+use super::{Collection, decode_utf8};
+
+/// What is needed to make variables from a collection's values. It has no versions.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Outline {
+    folder: Option<String>,
+    keep_case: BTreeSet<String>,
+    root: String,
+    is_from_engine: bool,
+    secrets: Vec<(String, Kind, Shape)>,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Shape {
+    Text,
+    Bytes,
+    /// Has two values.
+    UserPass,
+    Map,
+}
+
+impl Collection {
+    /// Appends the values to `values`.
+    pub(crate) fn take_apart(&self, values: &mut Vec<Zeroizing<Vec<u8>>>) -> anyhow::Result<Outline> {
+        let mut secrets = Vec::new();
+        for secret in &self.secrets {
+            let (shape, own) = match &secret.material {
+                Material::Text(text) => (Shape::Text, vec![text.expose().as_bytes()]),
+                Material::Bytes(bytes) => (Shape::Bytes, vec![bytes.as_slice()]),
+                Material::UserPass { username, password } => {
+                    (Shape::UserPass, vec![username.expose().as_bytes(), password.expose().as_bytes()])
+                }
+                Material::Map(json) => (Shape::Map, vec![json.expose().as_bytes()]),
+                _ => bail!("{} has an unknown format", secret.name),
+            };
+            values.extend(own.into_iter().map(|bytes| Zeroizing::new(bytes.to_vec())));
+            secrets.push((secret.name.clone(), secret.kind, shape));
+        }
+        Ok(Outline {
+            folder: self.folder.clone(),
+            keep_case: self.keep_case.clone(),
+            root: self.root.clone(),
+            is_from_engine: self.poll_within.is_some(),
+            secrets,
+        })
+    }
+}
+
+impl Outline {
+    /// Takes its values from the start of `values`. Returns `None` if they don't fit.
+    pub(crate) fn assemble(
+        self,
+        values: &mut impl Iterator<Item = Zeroizing<Vec<u8>>>,
+    ) -> Option<Collection> {
+        let text = |bytes: Option<Zeroizing<Vec<u8>>>| decode_utf8(&bytes?).map(SecretText::new);
+        let mut secrets = Vec::new();
+        for (name, kind, shape) in self.secrets {
+            let material = match shape {
+                Shape::Text => Material::Text(text(values.next())?),
+                Shape::Bytes => Material::Bytes(values.next()?),
+                Shape::UserPass => {
+                    Material::UserPass { username: text(values.next())?, password: text(values.next())? }
+                }
+                Shape::Map => Material::Map(text(values.next())?),
+            };
+            secrets.push(SecretMaterial::new(name, kind, 0, material, Timestamp::EPOCH));
+        }
+        Some(Collection {
+            folder: self.folder,
+            secrets,
+            keep_case: self.keep_case,
+            root: self.root,
+            poll_within: self.is_from_engine.then_some(Duration::MAX),
+        })
+    }
+}

@@ -1,0 +1,74 @@
+//! The settings that both a project file and a project's record can turn on. Only the record reaches every machine.
+
+use hyperion_vault_api::client::Client;
+use hyperion_vault_api::layers::EnvironmentRecord;
+use hyperion_vault_api::projects::ProjectSettingsRequest;
+use hyperion_vault_core::shell::ShellCommand;
+
+use super::Project;
+use super::older_servers::explain;
+use crate::output::{printable, report_error};
+
+#[derive(Clone, Copy)]
+pub(crate) enum Setting {
+    Expand,
+    Mask,
+}
+
+impl Setting {
+    pub(crate) fn is_in_file(self, file: &Project) -> bool {
+        match self {
+            Setting::Expand => file.expands(),
+            Setting::Mask => file.mask,
+        }
+    }
+
+    pub(crate) fn is_recorded(self, record: &EnvironmentRecord) -> bool {
+        match self {
+            Setting::Expand => record.expand,
+            Setting::Mask => record.mask,
+        }
+    }
+
+    pub(crate) fn unrecorded_warning(self, file: &Project, project: &str) -> String {
+        let (name, effect, option) = match self {
+            Setting::Expand => ("expansion", "get ${...} as it is stored", "--expand true"),
+            Setting::Mask => ("masking", "print secrets as they are", "--mask true"),
+        };
+        let command = ShellCommand::new("project edit").arg(project).literal(option);
+        format!(
+            "only {} turns on {name}, so CI jobs and other programs that start without it {effect}; an owner records \
+             the setting with `{command}`",
+            file.path.display()
+        )
+    }
+}
+
+/// Returns the line with which `init` announces what [`record`] will do.
+pub(super) fn preview(file: &Project) -> Option<String> {
+    let names = [file.expand.then_some("expand"), file.mask.then_some("mask")];
+    let names: Vec<_> = names.into_iter().flatten().collect();
+    (!names.is_empty()).then(|| format!("note: {} will be recorded with the project", names.join(" and ")))
+}
+
+/// Records the settings that the file turns on, and returns the server's steps. The project works without the record,
+/// and `run` keeps warning about it, so a failure is only reported, and only if the user `has_asked`.
+pub(super) async fn record(client: &Client, file: &Project, has_asked: bool) -> Vec<String> {
+    let Some(name) = file.name.as_ref().filter(|_| file.expand || file.mask) else { return Vec::new() };
+    let request = ProjectSettingsRequest {
+        expand: file.expand.then_some(true),
+        mask: file.mask.then_some(true),
+        dry_run: false,
+    };
+    match explain(client, client.set_project_settings(name, &request).await).await {
+        Ok(change) => change.steps,
+        Err(error) if has_asked => {
+            report_error(&printable(&format!(
+                "warning: expansion was not recorded with the project, so it applies only where {} has expand = true: {error}",
+                file.path.display()
+            )));
+            Vec::new()
+        }
+        Err(_) => Vec::new(),
+    }
+}

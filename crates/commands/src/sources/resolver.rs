@@ -1,0 +1,284 @@
+//! Decides which folders and maps a command reads, and how they are merged, from the records of their projects.
+//!
+//! A record arrives with the read of its environment, so it costs no request and describes the same state as the values.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use hyperion_vault_api::client::{Client, ClientError};
+use hyperion_vault_api::error::ErrorCode;
+use hyperion_vault_api::layers::{EnvironmentRecord, LayerInfo};
+use hyperion_vault_core::shell::ShellCommand;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use super::Selector;
+use super::secrets::Secrets;
+use crate::collection::{Collection, ReadError};
+use crate::http_status::NOT_FOUND;
+use crate::project::parse_selection;
+
+/// Folders and maps of equal precedence, whose variables must not clash.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Layer {
+    pub(super) names: Vec<String>,
+    pub(super) selector: Selector,
+    pub(super) reading: Reading,
+}
+
+/// How much of its record applies to a name that turns out to be an environment.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Reading {
+    /// Nothing, because the command asks for the stored secret.
+    Plain,
+    /// It brings its layers, and its settings apply to those and to itself.
+    Environment,
+    /// It is the environment of the selected project, so its settings apply to the whole command.
+    Chosen,
+}
+
+impl Layer {
+    pub(super) fn new(name: &str, selector: Selector, reading: Reading) -> Layer {
+        Layer { names: vec![name.to_owned()], selector, reading }
+    }
+}
+
+/// The sources of one read, in order of increasing precedence.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Plan {
+    /// The layers that the command and the project file name. The name of a folder ends in a slash.
+    pub(super) named: Vec<Layer>,
+    /// Those with the recorded ones, in the order of [`Secrets::collections`].
+    pub(super) merged: Vec<Layer>,
+    /// The named environments, without those that a later one inherits.
+    pub(super) environments: Vec<Recorded>,
+}
+
+/// A named folder or map that belongs to an environment.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Recorded {
+    /// As it was read, which may be a preview or one secret of a folder.
+    pub(super) name: String,
+    /// The start of `name` if that is a full path.
+    root: String,
+    /// The full path of the project.
+    pub(super) project: String,
+    pub(super) reading: Reading,
+    pub(super) record: EnvironmentRecord,
+}
+
+impl Plan {
+    pub(super) fn chosen(&self) -> Option<&EnvironmentRecord> {
+        self.environments.iter().find(|it| it.reading == Reading::Chosen).map(|it| &it.record)
+    }
+
+    /// Returns the environments whose records apply.
+    pub(super) fn followed(&self) -> impl Iterator<Item = &Recorded> {
+        self.environments.iter().filter(|it| it.is_followed())
+    }
+}
+
+impl Recorded {
+    fn is_followed(&self) -> bool {
+        match self.reading {
+            Reading::Plain => false,
+            Reading::Environment | Reading::Chosen => true,
+        }
+    }
+
+    fn map(&self) -> String {
+        format!("{}{}/{}", self.root, self.record.project, self.record.environment)
+    }
+
+    /// Returns the argument with which `-e` selects it.
+    pub(super) fn selection(&self) -> String {
+        let preview = self.name.strip_prefix(&self.map()).filter(|_| self.record.has_map);
+        preview
+            .and_then(|rest| parse_selection(&format!("{}{rest}", self.record.environment)).ok())
+            .unwrap_or_else(|| self.record.environment.clone())
+    }
+
+    pub(super) fn layer_names(&self) -> Vec<String> {
+        self.record.layers.iter().map(|layer| self.name_of(layer)).collect()
+    }
+
+    fn name_of(&self, layer: &LayerInfo) -> String {
+        format!("{}{}{}", self.root, layer.path, if layer.is_folder { "/" } else { "" })
+    }
+
+    /// Returns what it inherits, or fails if a program would start without some of that.
+    fn inherited(&self) -> Result<Vec<String>, ReadError> {
+        let Some(lost) = self.record.layers.iter().find(|layer| layer.is_lost) else {
+            return Ok(self.layer_names());
+        };
+        if self.name_of(lost) == self.map() {
+            return Err(self.missing_map());
+        }
+        let command = ShellCommand::new("project layer")
+            .arg(&self.project)
+            .option("-e", &self.record.environment)
+            .option("--remove", &lost.path);
+        let message = format!(
+            "its layer {} is missing or no longer shared with {}; to go on without those variables, an owner runs `{command}`",
+            lost.path, self.record.project
+        );
+        Err(not_found(&self.name, message))
+    }
+
+    fn missing_map(&self) -> ReadError {
+        let command = ShellCommand::new("secret undelete").arg(self.map());
+        let message = format!(
+            "the map of this environment is missing or cannot be read; if it was deleted, `{command}` restores it"
+        );
+        not_found(&self.map(), message)
+    }
+}
+
+fn not_found(secret: &str, message: String) -> ReadError {
+    let error = ClientError::Refused { status: NOT_FOUND, message, request_id: None };
+    ReadError { secret: secret.to_owned(), error }
+}
+
+/// Reads `layers` and what they inherit into `secrets`.
+///
+/// Recorded layers go directly below their environment, also those that the project file lists too. One that several
+/// environments inherit stays below the first of them.
+pub(super) async fn resolve(
+    client: &Client,
+    layers: &[Layer],
+    secrets: &mut Secrets,
+) -> Result<Plan, ReadError> {
+    let mut read = Vec::new();
+    let mut recorded = Vec::new();
+    for layer in layers {
+        let mut collections = Vec::new();
+        let mut found = Vec::new();
+        for name in &layer.names {
+            let (collection, environment) = read_named(client, name, layer.reading, secrets).await?;
+            collections.push(collection);
+            found.extend(environment);
+        }
+        read.push(collections);
+        recorded.push(found);
+    }
+    drop_inherited(&mut recorded, secrets);
+    let mut named = Vec::new();
+    let mut stack = Stack::default();
+    for ((layer, collections), found) in layers.iter().zip(read).zip(&recorded) {
+        let inherited = found.iter().filter(|it| it.is_followed()).map(Recorded::inherited);
+        let inherited = inherited.collect::<Result<Vec<_>, _>>()?.concat();
+        stack.add_inherited(client, inherited, &collections, secrets).await?;
+        let resolved = Layer { names: collections.iter().map(|it| it.name().to_owned()).collect(), ..*layer };
+        named.push(resolved.clone());
+        stack.layers.push((resolved, collections));
+    }
+    let (merged, collections): (_, Vec<_>) = stack.layers.into_iter().unzip();
+    secrets.collections.extend(collections.into_iter().flatten());
+    Ok(Plan { named, merged, environments: recorded.concat() })
+}
+
+async fn read_named(
+    client: &Client,
+    name: &str,
+    reading: Reading,
+    secrets: &Secrets,
+) -> Result<(Collection, Option<Recorded>), ReadError> {
+    let reported = Arc::new(Mutex::new(None));
+    let slot = Arc::clone(&reported);
+    let asking = client.clone().on_environment(move |found| *slot.lock() = Some(found));
+    let collection = match Collection::read(&asking, name).await {
+        Err(failure) if reading == Reading::Chosen => return Err(with_undelete_advice(failure, name)),
+        read => read?,
+    };
+    let record = reported.lock().take().transpose();
+    let record = record.map_err(|error| ReadError { secret: name.to_owned(), error })?;
+    let found = record.map(|record| Recorded {
+        name: collection.name().to_owned(),
+        root: collection.root.clone(),
+        project: secrets.full_path(&format!("{}{}", collection.root, record.project)),
+        reading,
+        record,
+    });
+    // A folder that only contains environments is not one of them.
+    let Some(found) = found.filter(|found| found.name.starts_with(&found.map())) else {
+        return Ok((collection, None));
+    };
+    // The folder of the same name holds other values, such as those of previews.
+    if found.record.has_map && !name.ends_with('/') && found.name == format!("{}/", found.map()) {
+        return Err(found.missing_map());
+    }
+    Ok((collection, Some(found)))
+}
+
+fn with_undelete_advice(mut failure: ReadError, map: &str) -> ReadError {
+    let is_missing =
+        !failure.error.has_code(ErrorCode::MountNotFound) && !failure.error.is_gateway_not_found();
+    if let ClientError::Refused { status: NOT_FOUND, message, .. } = &mut failure.error
+        && is_missing
+    {
+        let command = ShellCommand::new("secret undelete").arg(map);
+        *message = format!("{message}; check the name, or restore a deleted map with `{command}`");
+    }
+    failure
+}
+
+/// An environment that a later one inherits is only a layer, and brings no layers or settings of its own.
+fn drop_inherited(recorded: &mut [Vec<Recorded>], secrets: &Secrets) {
+    let mut inherited = BTreeSet::new();
+    for found in recorded.iter_mut().rev() {
+        found.reverse();
+        found.retain(|it| {
+            let stays = it.reading == Reading::Chosen || !inherited.contains(&secrets.full_path(&it.name));
+            if stays {
+                inherited.extend(it.layer_names().iter().map(|name| secrets.full_path(name)));
+            }
+            stays
+        });
+        found.reverse();
+    }
+}
+
+#[derive(Default)]
+struct Stack {
+    layers: Vec<(Layer, Vec<Collection>)>,
+    /// The full paths of the recorded layers among them.
+    placed: BTreeSet<String>,
+}
+
+impl Stack {
+    /// Puts `names` on top, in preparation for the layer `above` that inherits them.
+    async fn add_inherited(
+        &mut self,
+        client: &Client,
+        names: Vec<String>,
+        above: &[Collection],
+        secrets: &Secrets,
+    ) -> Result<(), ReadError> {
+        let mut slot = self.layers.len();
+        for name in names.into_iter().rev() {
+            let path = secrets.full_path(&name);
+            let has_it = |read: &[Collection]| read.iter().any(|it| secrets.full_path(it.name()) == path);
+            if has_it(above) {
+                continue;
+            }
+            let is_placed = !self.placed.insert(path.clone());
+            let inherited = match self.layers.iter().position(|(_, read)| has_it(read)) {
+                Some(position) if is_placed => {
+                    slot = slot.min(position);
+                    continue;
+                }
+                Some(position) => {
+                    slot -= usize::from(position < slot);
+                    self.layers.remove(position)
+                }
+                None => {
+                    // The user did not name it, so the restrictions on a project file apply.
+                    let layer = Layer::new(&name, Selector::ProjectFile, Reading::Plain);
+                    (layer, vec![Collection::read(client, &name).await?])
+                }
+            };
+            self.layers.insert(slot, inherited);
+        }
+        Ok(())
+    }
+}
