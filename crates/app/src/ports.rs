@@ -130,7 +130,7 @@ pub trait BlockingExecutor: Send + Sync + 'static {
 pub trait Peers: Send + Sync + 'static {
     fn own_id(&self) -> u64;
 
-    /// Returns the IDs of the other members.
+    /// Returns the IDs of the other members, except for those that were announced and have never run.
     fn others(&self) -> Vec<u64>;
 
     /// Sends a request to `node` and waits at most `limit` for the response.

@@ -24,7 +24,7 @@ impl Peers for RaftPeers {
 
     fn others(&self) -> Vec<u64> {
         let cluster = self.0.cluster();
-        let others = cluster.members.iter().map(|member| member.node_id);
+        let others = cluster.members.iter().filter(|member| !member.is_expected).map(|member| member.node_id);
         others.filter(|node_id| *node_id != self.0.node_id()).collect()
     }
 

@@ -74,6 +74,10 @@ async fn grows_to_three_loses_all_and_rebuilds() {
         run(&ada, line);
     }
     fs::write(ada.home.path().join("sealed"), run(&ada, "transit encrypt orders plain")).unwrap();
+    // Regression test: the node that never ran made these reports incomplete.
+    for line in ["user clean-up ada --dry-run", "access uses --in shop", "audit search --all"] {
+        run(&ada, line);
+    }
     run(&ada, "cluster remove 2 --yes");
 
     let second = join(&ada, &first, 2).await;
