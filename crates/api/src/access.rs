@@ -47,6 +47,9 @@ pub struct SubjectListing {
     /// By a subject's name, each role that it has only for a time, with its end, its reason and who gave it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub temporary: BTreeMap<String, BTreeMap<String, String>>,
+    /// For each login of a person who has several among these, the first of them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub linked: BTreeMap<String, String>,
 }
 
 impl From<SubjectList> for SubjectListing {
@@ -56,6 +59,7 @@ impl From<SubjectList> for SubjectListing {
             known_as: BTreeMap::new(),
             old_tokens: BTreeMap::new(),
             temporary: BTreeMap::new(),
+            linked: BTreeMap::new(),
         }
     }
 }
@@ -84,11 +88,20 @@ pub struct AccessAnswer {
     /// For each person whose `name` has an ID from their provider, the name that colleagues know.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub known_as: BTreeMap<String, String>,
+    /// For each login of a person who has several among these, the first of them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub linked: BTreeMap<String, String>,
 }
 
 impl From<AccessReport> for AccessAnswer {
     fn from(report: AccessReport) -> AccessAnswer {
-        AccessAnswer { report, path: None, warnings: Vec::new(), known_as: BTreeMap::new() }
+        AccessAnswer {
+            report,
+            path: None,
+            warnings: Vec::new(),
+            known_as: BTreeMap::new(),
+            linked: BTreeMap::new(),
+        }
     }
 }
 

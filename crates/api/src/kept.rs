@@ -52,7 +52,7 @@ pub struct KeptAccess {
     pub kept: Vec<KeptItem>,
     /// What this request has ended.
     pub ended: Vec<KeptItem>,
-    /// Whether there were too many people or tokens to examine all.
+    /// Whether the list may be incomplete: there were too many people or tokens, or the access record has a gap.
     pub partial: bool,
 }
 

@@ -78,6 +78,16 @@ pub struct ExposedItem {
     pub valid_until: Option<String>,
 }
 
+/// `GET /v1/admin/projects/{name}/seen`: what a person has seen of a project and its layers.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SeenInProject {
+    /// The person.
+    pub name: String,
+    pub exposure: ExposureReport,
+}
+
 /// `POST /v1/admin/people/clean-up`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

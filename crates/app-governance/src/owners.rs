@@ -34,7 +34,6 @@ pub use members::{Access, Grantee, Member};
 pub use temporary::{ListedGrant, TemporaryChange};
 
 use crate::projects::Projects;
-use crate::record::AccessRecord;
 use crate::review::AccessReview;
 
 pub struct Owners {
@@ -45,7 +44,6 @@ pub struct Owners {
     pub logins: Arc<Logins>,
     pub tokens: Tokens,
     pub review: AccessReview,
-    pub record: Arc<AccessRecord>,
 }
 
 impl Owners {

@@ -7,11 +7,13 @@ mod confirmations;
 mod credentials;
 mod derived_tokens;
 mod disclosures;
+mod enable;
 mod engine_items;
 mod evidence;
 mod exposure;
 mod findings;
 mod holdings;
+mod in_project;
 mod known_secrets;
 mod lineage;
 mod lookalikes;
@@ -31,14 +33,10 @@ use hyperion_vault_app::engines::Engines;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::secrets::Secrets;
-use hyperion_vault_app::secrets::one_time::{SHARE_PATH, none_if_missing};
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::identity::{Identity, IdentityId};
 use hyperion_vault_core::policy::Principal;
-use hyperion_vault_core::state::Command;
-use hyperion_vault_core::state::command::TakeOneTime;
-use hyperion_vault_core::state::table::one_time::{self, OneTimeResponse};
 
 pub use clean_up::{CleanUp, CleanedUp};
 pub use confirmations::{Confirmed, Selection};
@@ -167,7 +165,8 @@ impl People {
         if let Some(entity) = &entity {
             self.logins.end_invitations(entity, audit).await?;
         }
-        let (ended_shares, ended_wrapped_responses) = self.end_one_time_values(names.clone(), audit).await?;
+        let (ended_shares, ended_wrapped_responses) =
+            self.end_one_time_values(person, names.clone(), audit).await?;
         let (revoked_certificates, failed_mounts) = self.revoke_certificates(&names, audit).await?;
         let exposure = self.report(caller, (person, &names), &[], audit).await?;
         if let Some(entity) = &entity {
@@ -197,29 +196,5 @@ impl People {
         exposure.doubts.extend(person.doubts.iter().map(|doubt| format!("{doubt}; try again later")));
         exposure.doubts.extend(self.other_logins(caller, person).await?);
         Ok(exposure)
-    }
-
-    /// Returns the numbers of shares and of wrapped responses.
-    async fn end_one_time_values(
-        &self,
-        names: Names,
-        audit: &mut AuditContext,
-    ) -> Result<(u64, u64), AppError> {
-        let view = self.replica.view();
-        let now = self.replica.now(&view)?;
-        let select = move |row: &OneTimeResponse| {
-            (row.expires_at > now && names.created(row))
-                .then(|| (row.fingerprint, row.path.as_str() == SHARE_PATH))
-        };
-        let found = tokio::task::spawn_blocking(move || one_time::filter_map(&*view, select)).await;
-        let mut shares = 0;
-        let mut responses = 0;
-        for (fingerprint, is_share) in found.map_err(AppError::internal)?? {
-            audit.continue_change();
-            let taken = self.replica.change(Command::TakeOneTime(TakeOneTime { fingerprint }), audit).await;
-            let count = if is_share { &mut shares } else { &mut responses };
-            *count += u64::from(none_if_missing(taken)?.is_some());
-        }
-        Ok((shares, responses))
     }
 }

@@ -1,8 +1,10 @@
 //! Answers "can X do this, and why?", "who can do this?" and "who holds this role or policy?".
 //!
 //! Every decision comes from the ACL that authorizes requests. `question.rs` interprets the path, `directory.rs`
-//! collects the subjects, `decision.rs` decides for one of them, and `reasons.rs` explains that.
+//! collects the subjects, `routes.rs` lists how one of them gets any access, `decision.rs` decides for one login, and
+//! `reasons.rs` explains that.
 
+mod answer;
 mod cache;
 mod concern;
 mod decision;
@@ -20,6 +22,7 @@ mod previews;
 mod question;
 mod reasons;
 mod resolve;
+pub(crate) mod routes;
 mod second_factors;
 mod sessions;
 mod subject;
@@ -33,12 +36,15 @@ use hyperion_vault_app::state::grants::GrantVerifier;
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_core::policy::ReviewPermit;
 
+use crate::record::AccessRecord;
+use answer::{Answer, Asked, note};
 pub use directory::{Directory, Scope};
 pub use effective::Effective;
 use focus::Focus;
 pub use question::{FixedRoutes, Question, Questions, RouteRule};
 pub use reasons::{Reason, Verdict};
 pub(crate) use resolve::only;
+use routes::{Records, linked_by_entity};
 use subject::Rights;
 pub use subject::{Grant, Subject, SubjectKind};
 
@@ -65,17 +71,24 @@ pub struct AccessReview {
     pub questions: Arc<Questions>,
     replica: Arc<Replica>,
     grants: Arc<GrantVerifier>,
+    record: Arc<AccessRecord>,
     acls: Arc<ServiceAcls>,
     caches: Arc<cache::Caches>,
 }
 
 impl AccessReview {
     #[must_use]
-    pub fn new(replica: Arc<Replica>, grants: Arc<GrantVerifier>, questions: Questions) -> AccessReview {
+    pub fn new(
+        replica: Arc<Replica>,
+        grants: Arc<GrantVerifier>,
+        record: Arc<AccessRecord>,
+        questions: Questions,
+    ) -> AccessReview {
         AccessReview {
             questions: Arc::new(questions),
             replica,
             grants,
+            record,
             acls: Arc::default(),
             caches: Arc::default(),
         }
@@ -96,6 +109,7 @@ impl AccessReview {
     }
 
     /// Decides the question for the subjects named `who`. See [`Subject::is_named`]. It also asks the directories.
+    /// A person is allowed what any of their linked logins is.
     ///
     /// # Errors
     /// [`AppError::NotFound`] if there are none.
@@ -109,31 +123,78 @@ impl AccessReview {
         let directory = self.blocking(move |review| review.load_named(Scope::Everything, &name)).await?;
         let mut subjects = self.named(&directory, who, |_| true).await?.subjects;
         let who = who.to_owned();
-        self.blocking(move |review| {
+        let find = move |review: &AccessReview| {
             subjects.extend(review.session_subject(&who)?.filter(|_| subjects.is_empty()));
             let gone = if subjects.is_empty() { review.deleted_users(&who)? } else { Vec::new() };
-            if subjects.is_empty() && gone.is_empty() {
-                return Err(AppError::NotFound(
-                    "no person, machine, group, token, role or policy has this name",
-                ));
-            }
-            let projects = review.projects_of(&question)?;
-            let decide = |mut subject: Subject| {
-                subject.name = subject.exact_name().to_owned();
-                let mut finding = review.decide(subject, &question)?;
-                finding.reasons.extend(finding.subject.ownership(&projects));
-                Ok(reasons::with_tokenless(finding, &question))
-            };
-            let mut findings = subjects.into_iter().map(decide).collect::<Result<Vec<_>, AppError>>()?;
-            findings.extend(
-                gone.into_iter().map(|user| reasons::with_tokenless(deleted::finding(user), &question)),
-            );
-            Ok(Findings { findings, is_partial: directory.is_partial })
-        })
-        .await
+            let linked = subjects.into_iter().map(|subject| review.with_linked(&directory, subject));
+            Ok((linked.collect::<Result<Vec<_>, _>>()?, gone, directory))
+        };
+        let (mut people, gone, directory) = self.blocking(find).await?;
+        if people.is_empty() && gone.is_empty() {
+            return Err(AppError::NotFound("no person, machine, group, token, role or policy has this name"));
+        }
+        for logins in &mut people {
+            Box::pin(self.ask_directories(&directory, logins)).await?;
+        }
+        let mut findings = Box::pin(self.findings(Arc::new(people), &question)).await?;
+        findings
+            .extend(gone.into_iter().map(|user| reasons::with_tokenless(deleted::finding(user), &question)));
+        Ok(Findings { findings, is_partial: directory.is_partial })
     }
 
-    /// Returns the subjects in `scope` that their own rights allow or that own the secret's project, after any tokenless readers.
+    /// Reads the access record only if a person is refused, to name what they have created and could use instead.
+    async fn findings(
+        &self,
+        people: Arc<Vec<Vec<Subject>>>,
+        question: &Question,
+    ) -> Result<Vec<Finding>, AppError> {
+        let decide = |records: Records| {
+            let people = Arc::clone(&people);
+            let question = question.clone();
+            self.blocking(move |review| {
+                people
+                    .iter()
+                    .filter_map(|logins| review.finding(logins, &records, &question).transpose())
+                    .collect()
+            })
+        };
+        let is_refused =
+            |finding: &Finding| finding.subject.kind == SubjectKind::Person && !finding.is_allowed;
+        let mut findings: Vec<Finding> = decide(Records::default()).await?;
+        if !findings.iter().any(is_refused) {
+            return Ok(findings);
+        }
+        match self.records().await {
+            Ok(records) => return decide(records).await,
+            Err(error) => {
+                for finding in findings.iter_mut().filter(|finding| is_refused(finding)) {
+                    finding.reasons.push(note(format!("cannot check what they have created: {error}")));
+                }
+            }
+        }
+        Ok(findings)
+    }
+
+    /// Answers for the first of a person's `logins`.
+    fn finding(
+        &self,
+        logins: &[Subject],
+        records: &Records,
+        question: &Question,
+    ) -> Result<Option<Finding>, AppError> {
+        let logins = Vec::from_iter(logins);
+        let Some((subject, linked)) = logins.split_first() else { return Ok(None) };
+        let projects = self.projects()?;
+        let giving = self.projects_of(question)?;
+        let asked = Asked { question, projects: &projects, giving: &giving };
+        let made = self.made_with(&logins, records)?;
+        let mut finding = self.answer(subject, linked, Some(&made), &asked)?.finding;
+        subject.exact_name().clone_into(&mut finding.subject.name);
+        Ok(Some(reasons::with_tokenless(finding, question)))
+    }
+
+    /// Returns the subjects in `scope` that a check would allow or that own the secret's project, after any tokenless
+    /// readers. Tokens, CI logins and invited users are subjects of their own, so their creators are not listed for them.
     pub async fn who_can(
         &self,
         _: impl Into<ReviewPermit>,
@@ -141,25 +202,33 @@ impl AccessReview {
         scope: Scope,
     ) -> Result<Findings, AppError> {
         self.blocking(move |review| {
-            let projects = review.projects_of(&question)?;
+            let giving = review.projects_of(&question)?;
+            let asked = Asked { question: &question, projects: &giving, giving: &giving };
             let concerned = review.concerned(&[&question])?;
-            let may_have_access = |subject: &Subject, rights: &Rights| {
-                Ok(concerned.has_rights(rights) || projects.iter().any(|project| subject.owns(project)))
-            };
+            let owns = |subject: &Subject| giving.iter().any(|project| subject.owns(project));
+            let may_have_access =
+                |subject: &Subject, rights: &Rights| Ok(concerned.has_rights(rights) || owns(subject));
             let Directory { subjects, is_partial, .. } =
                 review.load_for(scope, Focus::rights(&may_have_access))?;
+            let by_entity = linked_by_entity(&subjects);
             let mut findings = Vec::from_iter(reasons::tokenless_reader(&question));
-            for subject in subjects {
-                let ownership = subject.ownership(&projects);
-                if concerned.has_subject(&subject) && review.allowing(&subject, &question)?.is_some() {
-                    let mut finding = review.decide(subject, &question)?;
-                    finding.reasons.retain(|reason| reason.verdict != Verdict::Irrelevant);
-                    finding.reasons.extend(ownership);
-                    findings.push(finding);
-                } else if let Some(ownership) = ownership {
-                    let text = "depends on giving themselves access".to_owned();
-                    let reasons = vec![ownership, Reason { verdict: Verdict::Depends, grant: None, text }];
-                    findings.push(Finding { subject, is_allowed: true, reasons });
+            for subject in &subjects {
+                let same = subject
+                    .id
+                    .filter(|_| subject.kind == SubjectKind::Person)
+                    .and_then(|id| by_entity.get(&id));
+                let linked = Vec::from_iter(
+                    same.into_iter().flatten().copied().filter(|it| it.method != subject.method),
+                );
+                // Explaining a refusal takes far longer than finding it.
+                let mut is_listed = false;
+                for login in [subject].into_iter().chain(linked.iter().copied()) {
+                    is_listed = is_listed
+                        || owns(login)
+                        || (concerned.has_subject(login) && review.allowing(login, &question)?.is_some());
+                }
+                if is_listed {
+                    findings.extend(as_listed(review.answer(subject, &linked, None, &asked)?));
                 }
             }
             Ok(Findings { findings, is_partial })
@@ -196,4 +265,15 @@ impl AccessReview {
         let review = self.clone();
         tokio::task::spawn_blocking(move || work(&review)).await.map_err(AppError::internal)?
     }
+}
+
+/// Reduces an answer to the reasons for which [`AccessReview::who_can`] lists it, if it does.
+fn as_listed(Answer { mut finding, ownership }: Answer) -> Option<Finding> {
+    if finding.is_allowed {
+        finding.reasons.retain(|reason| reason.verdict != Verdict::Irrelevant);
+        return Some(finding);
+    }
+    let text = "depends on giving themselves access".to_owned();
+    let reasons = vec![ownership?, Reason { verdict: Verdict::Depends, grant: None, text }];
+    Some(Finding { is_allowed: true, reasons, ..finding })
 }

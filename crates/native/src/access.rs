@@ -34,6 +34,7 @@ pub(crate) async fn review(review: &AccessReview, call: &mut Call) -> HandlerRes
     let mut answer = AccessAnswer::from(report);
     (answer.path, answer.warnings) = (Some(path), warnings);
     answer.known_as = known_names(found.findings.iter().map(|finding| &finding.subject));
+    answer.linked = linked_logins(found.findings.iter().map(|finding| &finding.subject));
     Ok(respond::json(StatusCode::OK, &answer))
 }
 
@@ -63,6 +64,7 @@ pub(crate) fn subject_list(directory: &Directory) -> SubjectListing {
     let subjects = directory.subjects.iter().map(subject_info).collect();
     let mut listing = SubjectListing::from(SubjectList { subjects, partial: directory.is_partial });
     listing.known_as = known_names(directory.subjects.iter());
+    listing.linked = linked_logins(directory.subjects.iter());
     let temporary =
         directory.subjects.iter().map(|subject| (subject.name.clone(), subject.temporary_roles()));
     listing.temporary = temporary.filter(|(_, roles)| !roles.is_empty()).collect();
@@ -76,6 +78,19 @@ pub(crate) fn subject_list(directory: &Directory) -> SubjectListing {
 
 fn known_names<'a>(subjects: impl Iterator<Item = &'a Subject>) -> BTreeMap<String, String> {
     subjects.filter_map(|subject| Some((subject.name.clone(), subject.known_as.clone()?))).collect()
+}
+
+fn linked_logins<'a>(subjects: impl Iterator<Item = &'a Subject>) -> BTreeMap<String, String> {
+    let mut first = BTreeMap::new();
+    let mut linked = BTreeMap::new();
+    for person in subjects.filter(|subject| subject.kind == SubjectKind::Person) {
+        let Some(id) = person.id else { continue };
+        let first = *first.entry(id).or_insert(&person.name);
+        if *first != person.name {
+            linked.extend([(first.clone(), first.clone()), (person.name.clone(), first.clone())]);
+        }
+    }
+    linked
 }
 
 fn subject_info(subject: &Subject) -> SubjectInfo {

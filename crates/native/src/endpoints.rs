@@ -1,11 +1,14 @@
 //! The endpoint table, which drives routing, auditing, metrics, the OpenAPI document and the tests.
 
+mod declare;
+
 use futures::future::BoxFuture;
 use hyperion_vault_api::access::{
     AccessAnswer, ChangePasswordRequest, PersonRequest, ProjectAccessListing, SetupReport, SetupRequest,
     ShareInfo, SubjectListing,
 };
 use hyperion_vault_api::audit::{AuditHeads, AuditMatches, AuditPage, AuditStatus};
+use hyperion_vault_api::audit_export::{AuditLines, AuditRange};
 use hyperion_vault_api::backup::{
     BACKUP_MEDIA_TYPE, RestoreEffects, RestorePlan, RestorePreview, ScheduledBackups,
 };
@@ -29,6 +32,7 @@ use hyperion_vault_api::notifications::{
 };
 use hyperion_vault_api::offboarding::{
     AcknowledgeRequest, CleanUpReport, CleanUpRequest, ConfirmReport, ConfirmRequest, GapList, Offboarding,
+    SeenInProject,
 };
 use hyperion_vault_api::owners::{
     ProjectInvitationRequest, ProjectLoginRequest, ProjectTokenRequest, RevokeCredentialRequest,
@@ -42,13 +46,15 @@ use hyperion_vault_api::problems::{
 };
 use hyperion_vault_api::projects::{
     DeleteProjectRequest, EnvironmentRename, ProjectChange, ProjectInfo, ProjectOwnersRequest,
-    PutProjectRequest, RenameProjectRequest,
+    ProjectSettingsRequest, PutProjectRequest, RenameProjectRequest,
 };
 use hyperion_vault_api::roles::{CreateRoleBody, RoleDetails, SetPermissionsBody};
 use hyperion_vault_api::row_keys::{ReplaceKeyRequest, RowKeys};
 use hyperion_vault_api::secrets::{BatchReadRequest, SecretValue, VerifyAnswer, VerifyRequest, VersionInfo};
 use hyperion_vault_api::temporary::{TemporaryAccess, TemporaryAccessRequest};
-use hyperion_vault_api::tokens::{GivenTokenInfo, IssueTokenBody, IssuedToken, TokenDetails, TokenInfo};
+use hyperion_vault_api::tokens::{
+    GivenTokenInfo, IssueTokenBody, IssuedToken, TokenDetails, TokenInfo, TokenValueRequest,
+};
 use hyperion_vault_api::usage::{FreeUsageRequest, FreedUsage, UsageInfo};
 use hyperion_vault_api::uses::UseReport;
 use hyperion_vault_api::watch::{JSON_LINES_MEDIA_TYPE, WatchEvent, WatchProgress};
@@ -56,6 +62,7 @@ use hyperion_vault_audit::Action;
 use hyperion_vault_core::boxed::pin_in_place;
 use hyperion_vault_pipeline::{Admission, Call, Freshness};
 
+use self::declare::endpoints;
 use crate::spec::Access::{Public, Readers, Token};
 use crate::spec::Shape::{Flag, Number, Object, Text, TextList};
 use crate::spec::{JSON, Query, Shape, Spec, TEXT};
@@ -67,53 +74,6 @@ use crate::{
 };
 
 pub type Route = hyperion_vault_pipeline::Route<Endpoint>;
-
-macro_rules! endpoints {
-    ($(
-        $name:ident $method:ident $path:literal $success:literal $freshness:ident $admission:ident $action:ident
-        $module:ident::$function:ident($($use_case:ident),*): $spec:expr;
-    )+) => {
-        /// Identifies a route of the native API.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-        pub enum Endpoint {
-            $($name,)+
-        }
-
-        impl Endpoint {
-            pub(crate) fn spec(self) -> &'static Spec {
-                match self {
-                    $(Endpoint::$name => {
-                        static SPEC: Spec = $spec;
-                        &SPEC
-                    })+
-                }
-            }
-        }
-
-        /// All routes.
-        pub static ROUTES: [Route; [$(Endpoint::$name,)+].len()] = [$(Route {
-            endpoint: Endpoint::$name,
-            name: stringify!($name),
-            method: stringify!($method),
-            path: $path,
-            success: $success,
-            freshness: Freshness::$freshness,
-            admission: Admission::$admission,
-            action: Action::$action,
-        },)+];
-
-        /// Calls the endpoint's handler with the use cases that it needs.
-        pub(crate) fn dispatch<'a>(
-            native: &'a NativeApi,
-            endpoint: Endpoint,
-            call: &'a mut Call,
-        ) -> BoxFuture<'a, HandlerResult> {
-            match endpoint {
-                $(Endpoint::$name => pin_in_place(move || $module::$function($(&native.$use_case,)* call)),)+
-            }
-        }
-    };
-}
 
 const HTML: &str = "text/html";
 const METRICS: &str = "application/openmetrics-text";
@@ -159,14 +119,17 @@ endpoints! {
         Spec::new("Update a secret", Token)
             .secret_name().in_mount().if_match().idempotency_key().request::<ChangeSecretBody>()
             .response::<MetadataAnswer>()
-            .query(&[("apply", Flag, "Set to false if the rotation target already has the password")]);
+            .query(&[
+                ("apply", Flag, "Set to false if the rotation target already has the password"),
+                ("source", Text, "A secret that keys were copied from, for the audit log (repeatable). Requires read on it"),
+            ]);
 
     PatchSecret PATCH "/v1/secrets/{name}" 200 Applied Token SecretPatch secrets::patch(secrets, secret_mounts):
         Spec::new("Update keys of a map with a JSON merge patch (RFC 7396)", Token)
             .secret_name().in_mount().if_match().idempotency_key().request_as(MERGE_PATCH_MEDIA_TYPE, Object)
             .response::<MetadataAnswer>();
 
-    DeleteSecret DELETE "/v1/secrets/{name}" 204 Applied Token SecretDelete deletion::delete(secrets, projects):
+    DeleteSecret DELETE "/v1/secrets/{name}" 204 Applied Token SecretDelete deletion::delete(secrets):
         Spec::new("Delete a secret or one of its versions", Token)
             .secret_name().in_mount().if_match().idempotency_key()
             .query(&[
@@ -212,7 +175,7 @@ endpoints! {
                 ("after", Text, "Cursor from X-Next-After"),
             ]);
 
-    MoveSecret POST "/v1/secrets/{name}/move" 200 Applied Token SecretMove move_copy::relocate(secrets, secret_mounts, projects):
+    MoveSecret POST "/v1/secrets/{name}/move" 200 Applied Token SecretMove move_copy::relocate(secrets, secret_mounts):
         Spec::new("Move a secret with its history", Token)
             .secret_name().in_mount().if_match().idempotency_key().request::<RelocateRequest>()
             .response::<MetadataAnswer>();
@@ -289,6 +252,12 @@ endpoints! {
     RevokeToken DELETE "/v1/tokens/{name}" 204 Applied Token TokenRevoke tokens::revoke(tokens):
         Spec::new("Revoke a token", Token);
 
+    ReadTokenByValue POST "/v1/admin/tokens/lookup" 200 Latest Token TokenRead tokens::read_by_value(tokens):
+        Spec::new("Look up a token by its value", Token).request::<TokenValueRequest>().response::<TokenDetails>().errors(&[404]);
+
+    RevokeTokenByValue POST "/v1/admin/tokens/revoke" 200 Applied Token TokenRevoke tokens::revoke_by_value(tokens):
+        Spec::new("Revoke a token by its value", Token).request::<TokenValueRequest>().response::<TokenDetails>().errors(&[404]);
+
     TakeBackup GET "/v1/backup" 200 Latest Token BackupTake backup::take(backups):
         Spec::new("Stream a backup", Token).response_as(BACKUP_MEDIA_TYPE, Text);
 
@@ -321,6 +290,22 @@ endpoints! {
                 ("person", Text, "Filter by user name, login, or an entity's name or ID"),
                 ("rights", Flag, "Only changes of rights. `name` then also matches their holders and rights"),
                 ("cursor", Text, "The previous page's `next`"),
+            ]);
+
+    ReadAuditRange GET "/v1/admin/audit/range" 200 Applied Token AuditRead audit::range(audit_trails):
+        Spec::new("Find the records of a node that enclose a period", Token).response::<AuditRange>().errors(&[404])
+            .query(&[
+                ("node", Number(1, i64::MAX), "The node's ID. Defaults to this node"),
+                ("from", Text, "Start time, inclusive (RFC 3339)"),
+                ("to", Text, "End time, exclusive (RFC 3339)"),
+            ]);
+
+    ReadAuditLines GET "/v1/admin/audit/lines" 200 Applied Token AuditRead audit::lines(audit_trails):
+        Spec::new("Read lines of a node's audit log with their hashes", Token).response::<AuditLines>().errors(&[404])
+            .query(&[
+                ("node", Number(1, i64::MAX), "The node's ID. Defaults to this node"),
+                ("first", Number(0, i64::MAX), "The sequence number of the first record"),
+                ("last", Number(0, i64::MAX), "The sequence number of the last record"),
             ]);
 
     ReadAuditStatus GET "/v1/admin/audit/status" 200 Applied Token AuditHeads audit::status(audit_trails, audit_heads, people):
@@ -440,6 +425,10 @@ endpoints! {
     ProjectReaders GET "/v1/admin/projects/{name}/readers" 200 Latest Token AccessReview owners::readers(owners, people):
         Spec::new("List the readers of a project's secrets", Token).response::<UseReport>();
 
+    SeenInProject GET "/v1/admin/projects/{name}/seen" 200 Latest Token AccessReview people::seen(owners, people):
+        Spec::new("List what a person has seen of a project and its layers", Token).response::<SeenInProject>()
+            .query(&[("person", Text, "A username or login, even a deleted one")]);
+
     ProjectAudit GET "/v1/admin/projects/{name}/audit" 200 Latest Token AuditRead owners::audit(owners, audit_trails):
         Spec::new("List a project's audit records", Token).response::<AuditMatches>()
             .query(&[
@@ -510,6 +499,10 @@ endpoints! {
     ChangeLayers POST "/v1/admin/projects/{name}/layers" 200 Applied Token ProjectWrite projects::change_layers(projects):
         Spec::new("Change the layers of environments, or share them with other projects", Token)
             .request::<LayersRequest>().response::<ProjectChange>();
+
+    ChangeProjectSettings POST "/v1/admin/projects/{name}/settings" 200 Applied Token ProjectWrite projects::change_settings(projects):
+        Spec::new("Change the settings that clients apply to a project's environments", Token)
+            .request::<ProjectSettingsRequest>().response::<ProjectChange>();
 
     RenameProject POST "/v1/admin/projects/{name}/rename" 200 Applied Token ProjectRename projects::rename(projects):
         Spec::new("Rename a project or an environment", Token)

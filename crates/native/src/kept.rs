@@ -52,7 +52,7 @@ fn item(item: owners::KeptItem) -> KeptItem {
     KeptItem {
         access: item.access(),
         wider: item.is_wider(),
-        endable: item.is_endable,
+        endable: item.is_endable(),
         id: item.id,
         holder: item.holder,
         through: item.through,

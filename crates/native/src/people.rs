@@ -5,12 +5,13 @@ mod sign_off;
 use axum::http::StatusCode;
 use hyperion_vault_api::access::{ChangePasswordRequest, KnownSecretInfo, OffboardingReport, PersonRequest};
 use hyperion_vault_api::offboarding::{
-    CleanUpReport, CleanUpRequest, CleanUpStep, ExposedItem, ExposureReport, Offboarding,
+    CleanUpReport, CleanUpRequest, CleanUpStep, ExposedItem, ExposureReport, Offboarding, SeenInProject,
 };
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app_governance::owners::Owners;
 use hyperion_vault_app_governance::people::{
     CleanUp, CleanedUp, Exposure, Item, Offboarded, People, Place, State,
 };
@@ -30,17 +31,26 @@ pub(crate) async fn list(review: &AccessReview, call: &mut Call) -> HandlerResul
 }
 
 pub(crate) async fn disable(people: &People, call: &mut Call) -> HandlerResult {
-    set_disabled(people, true, call).await
+    let (caller, person) = requested(people, call).await?;
+    people.set_disabled(&caller, &person, true, &mut call.audit).await?;
+    Ok(respond::no_content())
 }
 
 pub(crate) async fn enable(people: &People, call: &mut Call) -> HandlerResult {
-    set_disabled(people, false, call).await
+    let (caller, person) = requested(people, call).await?;
+    people.enable(&caller, &person, &mut call.audit).await?;
+    Ok(respond::no_content())
 }
 
-async fn set_disabled(people: &People, is_disabled: bool, call: &mut Call) -> HandlerResult {
-    let (caller, person) = requested(people, call).await?;
-    people.set_disabled(&caller, &person, is_disabled, &mut call.audit).await?;
-    Ok(respond::no_content())
+pub(crate) async fn seen(owners: &Owners, people: &People, call: &mut Call) -> HandlerResult {
+    let permit = crate::owners::permit(owners, call)?;
+    let [person] = call.query(["person"])?;
+    let person = person.ok_or_else(|| AppError::Invalid("person is required".to_owned()))?;
+    let (name, exposure) = people.seen_in_project(&permit, &person, owners.visible_since(&permit)?).await?;
+    let mut body = SeenInProject::default();
+    body.name = name;
+    body.exposure = exposure_report(&exposure);
+    Ok(respond::json(StatusCode::OK, &body))
 }
 
 pub(crate) async fn offboard(people: &People, call: &mut Call) -> HandlerResult {

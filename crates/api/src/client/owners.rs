@@ -10,6 +10,7 @@ use crate::audit::AuditMatches;
 use crate::error::ErrorCode;
 use crate::invitations::{InvitationRequest, IssuedInvitation};
 use crate::kept::{KeptAccess, KeptAccessRequest, KeptInProjectRequest};
+use crate::offboarding::SeenInProject;
 use crate::owners::{
     ProjectAccess, ProjectInvitationRequest, ProjectLoginRequest, ProjectTokenRequest, SetAccessRequest,
 };
@@ -114,6 +115,12 @@ impl Client {
     /// `GET /v1/admin/projects/{name}/readers`.
     pub async fn project_readers(&self, project: &str) -> Result<UseReport, ClientError> {
         read_json(self.execute(ApiRequest::read(self.project_path(project, "/readers")?)).await?).await
+    }
+
+    /// `GET /v1/admin/projects/{name}/seen`.
+    pub async fn seen_in_project(&self, project: &str, person: &str) -> Result<SeenInProject, ClientError> {
+        let path = self.project_path(project, "/seen")?.with(&[("person", person)]);
+        read_json(self.execute(ApiRequest::read(path)).await?).await
     }
 
     /// `GET /v1/admin/projects/{name}/audit`. The query takes `limit`, `cursor`, and `grant` for the reads during a

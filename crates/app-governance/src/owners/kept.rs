@@ -17,8 +17,8 @@ pub use item::KeptItem;
 
 use super::{Grantee, Owners, full_folder, parse_level};
 use crate::projects::NO_SUCH_ENVIRONMENT;
-use crate::record::PAGE_WAIT;
-use crate::review::kept::{IssuedTokens, Loss};
+use crate::review::kept::{KeptRoute, Losers, Loss};
+use crate::review::routes::{Records, Source};
 use crate::review::{Directory, Grant, Subject, SubjectKind};
 use item::Viewer;
 
@@ -44,41 +44,92 @@ pub enum Taken<'a> {
 pub struct Kept {
     pub items: Vec<KeptItem>,
     pub ended: Vec<KeptItem>,
+    /// Whether the list may be incomplete. A notice says why.
     pub is_partial: bool,
 }
 
 impl Owners {
     /// Without a `grantee`, lists what everyone would keep if the roles, policies and groups were deleted.
     pub async fn kept(&self, grantee: Option<&Grantee>, taken: &Taken<'_>) -> Result<Kept, AppError> {
+        Box::pin(self.search_kept(grantee, taken, false)).await
+    }
+
+    /// Like [`Owners::kept`], for the message after a change. Giving someone read access is rarely a demotion, so that
+    /// neither waits for the access record nor reports what they have as an owner.
+    pub async fn kept_after_change(&self, grantee: &Grantee, taken: &Taken<'_>) -> Result<Kept, AppError> {
+        let is_brief = match taken {
+            Taken::InProject { left, .. } => !left.is_empty() && left.values().all(|level| level != "none"),
+            Taken::Rights { .. } => false,
+        };
+        Box::pin(self.search_kept(Some(grantee), taken, is_brief)).await
+    }
+
+    async fn search_kept(
+        &self,
+        grantee: Option<&Grantee>,
+        taken: &Taken<'_>,
+        is_brief: bool,
+    ) -> Result<Kept, AppError> {
         let viewer = match taken {
             Taken::InProject { permit, .. } if permit.is_admin() => Viewer::Admin,
             Taken::InProject { permit, .. } => {
-                Viewer::Owner(self.projects.record(&self.replica.view(), permit)?)
+                Viewer::Owner(Box::new(self.projects.record(&self.replica.view(), permit)?))
             }
             Taken::Rights { caller, .. } if caller.acl.is_admin() => Viewer::Admin,
             Taken::Rights { caller, .. } => caller.authorize_review().map(|_| Viewer::Reviewer)?,
         };
         let person = grantee.filter(|it| it.kind == SubjectKind::Person).map(|it| it.name.clone());
         let roles = if let Taken::Rights { roles, .. } = taken { roles.to_vec() } else { Vec::new() };
-        let directory = self.review.with_tokens(person, roles).await?;
-        let Some(grantee) = grantee else {
-            let loss = Box::pin(self.loss(&directory, None, taken)).await?;
-            let (ways, is_partial) = self.review.ways_after_deletion(directory, loss).await?;
-            return Ok(Kept { items: viewer.items(ways), ended: Vec::new(), is_partial });
+        let directory = self.review.after_loss(person, roles).await?;
+        let subject = match grantee {
+            Some(grantee) => Some(Box::pin(self.loser(&directory, grantee, &viewer)).await?),
+            None => None,
         };
-        let subject = match Box::pin(self.review.resolve(&directory, grantee.kind, &grantee.name)).await {
+        let loss = Box::pin(self.loss(&directory, subject.as_ref(), taken)).await?;
+        let losers = match subject.map(Box::new) {
+            // Owners cannot list a group's members.
+            Some(group) if group.kind == SubjectKind::Group && !matches!(viewer, Viewer::Owner(_)) => {
+                Losers::GroupAndMembers(group)
+            }
+            Some(subject) => Losers::One(subject),
+            None => Losers::Everyone,
+        };
+        let records = if is_brief { Records::default() } else { self.review.records().await? };
+        let search = self.review.blocking(move |review| {
+            let mut items = Vec::new();
+            let omissions = review.kept_routes((&directory, losers), &loss, &records, &mut |kept| {
+                if !(is_brief && is_had_as_owner(&kept)) {
+                    viewer.add(&mut items, kept);
+                }
+            })?;
+            Ok((items, omissions))
+        });
+        let (items, omissions) = search.await?;
+        if omissions.has_gaps {
+            request::notify(
+                "the access record is incomplete, so tokens and invitations that they created may be missing from the list",
+            );
+        }
+        if omissions.has_too_many {
+            request::notify("there are too many people or tokens to examine all of them");
+        }
+        Ok(Kept { items, ended: Vec::new(), is_partial: omissions.has_gaps || omissions.has_too_many })
+    }
+
+    async fn loser(
+        &self,
+        directory: &Directory,
+        grantee: &Grantee,
+        viewer: &Viewer,
+    ) -> Result<Subject, AppError> {
+        match Box::pin(self.review.resolve(directory, grantee.kind, &grantee.name)).await {
             Err(missing @ AppError::NotFound(_))
                 if grantee.kind == SubjectKind::Person && !matches!(viewer, Viewer::Owner(_)) =>
             {
-                self.review.unlisted_entity(&grantee.name)?.ok_or(missing)?
+                self.review.unlisted_entity(&grantee.name)?.ok_or(missing)
             }
-            found => found?,
-        };
-        let loss = Box::pin(self.loss(&directory, Some(&subject), taken)).await?;
-        // Owners cannot list a group's members.
-        let with_members = !matches!(viewer, Viewer::Owner(_));
-        let (ways, is_partial) = self.review.ways_kept(directory, subject, loss, with_members).await?;
-        Ok(Kept { items: viewer.items(ways), ended: Vec::new(), is_partial })
+            found => found,
+        }
     }
 
     /// Warns a client that has just set these levels, and may never ask for the list, if more access remains.
@@ -91,11 +142,11 @@ impl Owners {
         if left.values().all(|level| level == "write") {
             return;
         }
-        match Box::pin(self.kept(Some(grantee), &Taken::InProject { permit, left })).await {
+        match self.kept_after_change(grantee, &Taken::InProject { permit, left }).await {
             Ok(Kept { items, .. }) if items.is_empty() => {}
             Ok(Kept { items, .. }) => {
                 let access =
-                    BTreeSet::from_iter(items.iter().flat_map(|item| &item.way.access).map(String::as_str));
+                    BTreeSet::from_iter(items.iter().flat_map(|item| &item.access).map(String::as_str));
                 let whose = if grantee.kind == SubjectKind::Group { " or a member" } else { "" };
                 let access = Vec::from_iter(access).join(", ");
                 request::notify(format!("{}{whose} can still get {access} by other means", grantee.name));
@@ -127,7 +178,7 @@ impl Owners {
                 "they keep nothing with the ID {id:.32}; it may have ended, so list the items again (nothing was changed)"
             )));
         }
-        if let Some(item) = ended.iter().find(|item| !item.is_endable) {
+        if let Some(item) = ended.iter().find(|item| !item.is_endable()) {
             return Err(AppError::Conflict(format!(
                 "you cannot end the access through {} here (nothing was changed)",
                 item.through
@@ -135,8 +186,8 @@ impl Owners {
         }
         // A search for the project finds the records by this.
         audit.set_supplied(permit.map(|permit| (format!("{}/#none", full_folder(permit)), None)));
-        for item in &ended {
-            Box::pin(self.end_way(&item.way, permit, audit)).await?;
+        for (holder, ending) in ended.iter().filter_map(|item| item.ending.as_ref()) {
+            Box::pin(self.end_route(holder, ending, permit, audit)).await?;
         }
         Ok(Kept { ended, ..self.kept(grantee, taken).await? })
     }
@@ -162,21 +213,9 @@ impl Owners {
                 let mut loss =
                     self.review.loss_of(subject, existing_grants(directory, roles, policies)?, &left)?;
                 loss.given = given.to_vec();
-                loss.issued = Some(self.issued_tokens(directory).await?);
                 Ok(loss)
             }
         }
-    }
-
-    async fn issued_tokens(&self, directory: &Directory) -> Result<IssuedTokens, AppError> {
-        let recorded = Box::pin(self.record.current(PAGE_WAIT)).await?;
-        let coverage = &recorded.coverage;
-        if coverage.since.is_none() || !coverage.gaps.is_empty() || !coverage.unreachable.is_empty() {
-            request::notify(
-                "the access record is incomplete, so tokens that they created may be missing from the list",
-            );
-        }
-        IssuedTokens::new(recorded, directory)
     }
 
     fn loss_in_project(
@@ -200,9 +239,13 @@ impl Owners {
             levels.extend(project.environments.iter().map(|environment| (environment, None)));
         }
         let mut loss = self.review.loss_in_project(&project, &permit.caller().mount, &levels)?;
-        loss.is_ownership = left.is_empty();
+        loss.ownership = left.is_empty().then_some(project.id);
         Ok(loss)
     }
+}
+
+fn is_had_as_owner(KeptRoute { route, .. }: &KeptRoute<'_>) -> bool {
+    matches!(route.source, Source::Ownership(project, _) | Source::Credential(project, _) if route.holder.owns(project))
 }
 
 /// A name that no longer exists gave nothing. If none exists, an empty answer would hide a misspelling.

@@ -10,7 +10,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::replica::request;
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthMethod, AuthName, ClusterSetting, SettingKind};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting};
 use hyperion_vault_core::identity::IdentityKind;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::ProjectPermit;
@@ -195,7 +195,7 @@ impl Owners {
         view: &View,
         subject: &Subject,
     ) -> Result<Option<StoredSetting>, AppError> {
-        let Some((mount, kind)) = login_kind(subject) else { return Ok(None) };
+        let Some((mount, kind)) = subject.login_kind() else { return Ok(None) };
         let name = AuthName::parse(subject.short_name()).map_err(AppError::internal)?;
         let row = self.settings.grants.verified(cluster_settings::get(&**view, mount, kind, &name)?)?;
         row.map(Some).ok_or(AppError::NotFound("no such person or group"))
@@ -216,15 +216,6 @@ impl Owners {
             _ => {}
         }
         (setting != before).then(|| self.settings.put_command(&mount, &name, setting, Some(mac))).transpose()
-    }
-}
-
-/// Returns the auth method and the kind of the setting that belongs to this subject alone, if there is one.
-pub(super) fn login_kind(subject: &Subject) -> Option<(&AuthName, SettingKind)> {
-    match (&subject.method, subject.kind) {
-        (Some((mount, _)), SubjectKind::Group) => Some((mount, SettingKind::Group)),
-        (Some((mount, AuthMethod::UserPass)), _) => Some((mount, SettingKind::User)),
-        _ => None,
     }
 }
 

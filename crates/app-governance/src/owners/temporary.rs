@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::access::identity::{IdentityReader, Moment};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
@@ -12,13 +13,15 @@ use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind, TEMPORARY_SINCE, TemporaryGrant};
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::project::{AccessLevel, Environment, Project};
+use hyperion_vault_core::redact::mask_credentials;
 use hyperion_vault_core::state::table::timeline;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
 use super::members::{announce_new_login, assignee, check_recipient, level_of};
 use super::{Grantee, Owners, audited_levels, caller_name, full_folder, parse_level};
 use crate::projects::NO_SUCH_ENVIRONMENT;
-use crate::review::{Subject, SubjectKind};
+use crate::review::routes::Source;
+use crate::review::{Directory, Subject, SubjectKind};
 
 const DURATION_DAYS_MAX: u64 = 90;
 const REASON_BYTES_MAX: usize = 256;
@@ -88,7 +91,7 @@ impl TemporaryChange<'_> {
                 "the reason must be one line of at most {REASON_BYTES_MAX} bytes"
             )));
         }
-        Ok(self.reason.trim().to_owned())
+        Ok(mask_credentials(self.reason.trim()).into_owned())
     }
 }
 
@@ -172,11 +175,66 @@ impl Owners {
             Ok((Vec::from_iter(command), (Vec::from_iter(listed), project)))
         };
         let (listed, project) = self.replica.change_all(plan, audit).await?;
-        listed
-            .iter()
-            .filter(|listed| listed.is_active)
-            .for_each(|listed| announce(&project, &subject, listed));
+        if listed.iter().any(|listed| listed.is_active) {
+            announce_new_login(&subject);
+            if let Err(error) = Box::pin(self.announce_later_ends(permit, project, &subject, &listed)).await {
+                request::notify(format!(
+                    "cannot check whether {} has this access for longer: {error}",
+                    subject.label()
+                ));
+            }
+        }
         Ok(listed)
+    }
+
+    /// Says if a new grant does not decide when the access ends.
+    async fn announce_later_ends(
+        &self,
+        permit: &ProjectPermit,
+        project: Project,
+        holder: &Subject,
+        listed: &[ListedGrant],
+    ) -> Result<(), AppError> {
+        let mut questions = Vec::new();
+        for new in listed.iter().filter(|listed| listed.is_active) {
+            let environment = project.environment(&new.environment).ok_or(NO_SUCH_ENVIRONMENT)?;
+            let below = new.grant.can_write.then_some(AccessLevel::Read);
+            let mut access =
+                self.review.loss_in_project(&project, &permit.caller().mount, &[(environment, below)])?;
+            access.narrow_to_first_part();
+            questions.push((
+                access,
+                new.grant.clone(),
+                format!("{} access to {}", new.level, new.environment),
+            ));
+        }
+        let name = holder.label().to_owned();
+        let holder = holder.clone();
+        let search = self.review.blocking(move |review| {
+            let logins = review.with_linked(&Directory::default(), holder)?;
+            let mut notices = Vec::new();
+            for (access, new, what) in questions {
+                let mut ends = Vec::new();
+                review.each_kept_grant(&logins, &access, &mut |route| {
+                    // A grant replaces the holder's earlier one of the same role.
+                    if !matches!(route.source, Source::Temporary(old) if old.role == new.role) {
+                        ends.push(route.ends_at());
+                    }
+                })?;
+                if ends.contains(&None) {
+                    notices.push(format!("{name} also has lasting {what}, which stays when this grant ends"));
+                } else if let Some(last) = ends.into_iter().flatten().max().filter(|last| *last > new.ends_at)
+                {
+                    notices.push(format!(
+                        "{name} still has {what} until {}, through another grant",
+                        rfc3339(last)
+                    ));
+                }
+            }
+            Ok(notices)
+        });
+        search.await?.into_iter().for_each(request::notify);
+        Ok(())
     }
 
     /// Also finds someone whose user was deleted after a grant of this project. They count as disabled, and get no new one.
@@ -250,18 +308,4 @@ pub(super) fn end_grants(
         }
     }
     Ok(record.temporary_grants().iter().filter(|grant| !before.contains(grant)).cloned().collect())
-}
-
-/// Says if a new grant does not decide when the access begins or ends.
-fn announce(project: &Project, holder: &Subject, listed: &ListedGrant) {
-    announce_new_login(holder);
-    let lasting = holder.direct_roles();
-    let can_write =
-        project.environment(&listed.environment).is_some_and(|it| lasting.contains(&it.write_role));
-    if can_write || lasting.contains(&listed.grant.role) {
-        request::notify(format!(
-            "{} also has lasting {} access to {}, which stays when this grant ends",
-            listed.name, listed.level, listed.environment
-        ));
-    }
 }

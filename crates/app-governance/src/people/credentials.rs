@@ -26,7 +26,8 @@ use super::holdings::{Holdings, id_of, write_near};
 use super::{Names, People};
 use crate::record::{Credential, Recorded};
 
-const TOKEN: &str = "A service that uses it needs a new one. Its child tokens and leases end with it.";
+pub(super) const TOKEN: &str =
+    "A service that uses it needs a new one. Its child tokens and leases end with it.";
 const OWN_TOKEN: &str = "Your own token depends on it. Revoke it with another token.";
 const SECRET_ID: &str = "A service that uses it needs a new one. The tokens from its logins are listed too.";
 const DOUBTFUL: &str = "They may have it, for example because it stems from a login with a password that they set. Ask who \

@@ -69,19 +69,9 @@ impl People {
         evidence: &Evidence,
         audit: &mut AuditContext,
     ) -> Result<(Vec<Item>, Vec<Finding>), AppError> {
-        let (mut items, mut findings) = self.items_of(caller, evidence, &evidence.certain, audit).await?;
-        let (mut doubtful, possible) = self.items_of(caller, evidence, &evidence.doubtful, audit).await?;
-        findings.extend(
-            possible.into_iter().map(|one| Finding { verdict: one.verdict.max(Verdict::Unknown), ..one }),
-        );
-        doubtful.retain(|item| !matches!(item.step, Step::None));
-        items.extend(doubtful.into_iter().map(|item| Item {
-            state: item.state.max(State::Unverified),
-            step: Step::Manual,
-            advice: DOUBTFUL,
-            ..item
-        }));
-        Ok((items, findings))
+        let certain = self.items_of(caller, evidence, &evidence.certain, audit).await?;
+        let doubtful = self.items_of(caller, evidence, &evidence.doubtful, audit).await?;
+        Ok(with_doubtful(certain, doubtful))
     }
 
     /// Counts an unwrapped response from a KV mount as a sighting of its secret.
@@ -103,8 +93,7 @@ impl People {
         seen: &Disclosures,
         audit: &mut AuditContext,
     ) -> Result<(Vec<Item>, Vec<Finding>), AppError> {
-        let (mut items, mut findings) = self.known_secrets(caller, evidence, seen).await?;
-        reopen_during_grace(&mut findings, &items);
+        let (mut items, mut findings) = self.known_secrets(caller, evidence, seen, &|_| true).await?;
         let (in_engines, replaced) = self.engine_items(caller, evidence, seen, audit).await?;
         items.extend(in_engines);
         findings.extend(replaced);
@@ -127,8 +116,26 @@ impl People {
     }
 }
 
+/// Adds what was seen with credentials that the person only may have.
+pub(super) fn with_doubtful(
+    (mut items, mut findings): (Vec<Item>, Vec<Finding>),
+    (mut doubtful, possible): (Vec<Item>, Vec<Finding>),
+) -> (Vec<Item>, Vec<Finding>) {
+    findings.extend(
+        possible.into_iter().map(|one| Finding { verdict: one.verdict.max(Verdict::Unknown), ..one }),
+    );
+    doubtful.retain(|item| !matches!(item.step, Step::None));
+    items.extend(doubtful.into_iter().map(|item| Item {
+        state: item.state.max(State::Unverified),
+        step: Step::Manual,
+        advice: DOUBTFUL,
+        ..item
+    }));
+    (items, findings)
+}
+
 /// A rotation settles nothing while the vault itself still accepts the old value.
-fn reopen_during_grace(findings: &mut [Finding], items: &[Item]) {
+pub(super) fn reopen_during_grace(findings: &mut [Finding], items: &[Item]) {
     let accepted = items.iter().filter(|item| item.state == State::Superseded);
     let accepted = BTreeSet::from_iter(accepted.map(|item| &item.place));
     for finding in findings {

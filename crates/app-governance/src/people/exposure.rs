@@ -196,6 +196,22 @@ impl Exposure {
     pub const CAVEAT: &str = "the list follows the person's logins and the credentials that they created; it omits reads \
         without a token, and what others gave them, except for shares that they opened while logged in";
 
+    pub(super) fn new(mut items: Vec<Item>, findings: Vec<Finding>, evidence: &Evidence) -> Exposure {
+        let findings = findings::complete(findings, &items, evidence);
+        merge_duplicates(&mut items);
+        drop_confirmed_steps(&mut items, &findings);
+        let coverage = &evidence.recorded.coverage;
+        Exposure {
+            items,
+            findings,
+            last_serial: evidence.confirmations.last_serial(),
+            acknowledged_gaps: coverage.acknowledged(evidence.since),
+            unreachable: coverage.unreachable.clone(),
+            failed_mounts: Vec::new(),
+            doubts: coverage_gaps(coverage, evidence.since),
+        }
+    }
+
     /// Identifies the planned steps, if there are any. It omits the tokens that are revoked along with their source,
     /// because a running service gets new ones all the time.
     #[must_use]
@@ -258,33 +274,21 @@ impl People {
         let (mut items, findings) = Box::pin(self.disclosed_items(caller, evidence, audit)).await?;
         items.extend(self.valid_certificates(names, evidence, audit).await?);
         items.extend(self.created_tokens(caller, &evidence.holdings)?);
-        items.extend(self.project_items(person, names)?);
+        items.extend(self.route_items(person, names, &items)?);
         items.extend(self.untraced_tokens(names, evidence)?);
         items.extend(self.known_settings(names, &evidence.holdings)?);
         items.extend(self.untraced_orphans(names, evidence).await?);
         items.extend(self.created_secret_ids(names, evidence).await?);
         items.extend(self.created_factors(names, &evidence.holdings).await?);
-        let findings = findings::complete(findings, &items, evidence);
-        merge_duplicates(&mut items);
-        self.mark_layers(&mut items)?;
-        drop_confirmed_steps(&mut items, &findings);
+        let mut exposure = Exposure::new(items, findings, evidence);
+        exposure.doubts.extend(certificates::gap(evidence));
+        self.mark_layers(&mut exposure.items)?;
         let is_kept =
             |item: &Item| keep.contains(&item.id()) || item.sources.iter().any(|id| keep.contains(id));
-        for item in items.iter_mut().filter(|item| is_kept(item)) {
+        for item in exposure.items.iter_mut().filter(|item| is_kept(item)) {
             item.step = Step::Keep;
         }
-        Ok(Exposure {
-            items,
-            findings,
-            last_serial: evidence.confirmations.last_serial(),
-            acknowledged_gaps: evidence.recorded.coverage.acknowledged(evidence.since),
-            unreachable: evidence.recorded.coverage.unreachable.clone(),
-            failed_mounts: Vec::new(),
-            doubts: coverage_gaps(&evidence.recorded.coverage, evidence.since)
-                .into_iter()
-                .chain(certificates::gap(evidence))
-                .collect(),
-        })
+        Ok(exposure)
     }
 }
 

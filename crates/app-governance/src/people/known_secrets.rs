@@ -21,7 +21,7 @@ use self::copies::{Relative, suspect_copies};
 use self::environments::Environments;
 use self::verdicts::Judged;
 use super::confirmations::Confirmations;
-use super::disclosures::Disclosures;
+use super::disclosures::{Disclosures, reopen_during_grace};
 use super::evidence::Evidence;
 use super::exposure::{Item, Place, State, Step, WRITE_DELAY_MAX};
 use super::lineage::{Trace, families};
@@ -81,11 +81,13 @@ struct Known {
 }
 
 impl People {
+    /// Follows only the secrets whose present full path passes `counts`.
     pub(super) async fn known_secrets(
         &self,
         caller: &Principal,
         evidence: &Evidence,
         seen: &Disclosures,
+        counts: &(dyn Fn(&str) -> bool + Sync),
     ) -> Result<(Vec<Item>, Vec<Finding>), AppError> {
         let mut judged = Judged::default();
         let mut comparison =
@@ -93,7 +95,8 @@ impl People {
         let mut environments = Environments::new(self.projects.all(&self.replica.view())?);
         let now = self.replica.now(&self.replica.view())?;
         let proofs_since = evidence.recorded.proofs_since()?;
-        for family in families(evidence, seen) {
+        for mut family in families(evidence, seen) {
+            family.retain(|trace| counts(&trace.path));
             let at = family.iter().flat_map(|trace| trace.seen.values()).max().copied().unwrap_or_default();
             let mut known = Known::default();
             let mut relatives = Vec::new();
@@ -125,7 +128,9 @@ impl People {
             }
         }
         Box::pin(environments.judge(&mut comparison, now, &mut judged)).await?;
-        Ok(judged.finish(&comparison))
+        let (items, mut findings) = judged.finish(&comparison);
+        reopen_during_grace(&mut findings, &items);
+        Ok((items, findings))
     }
 
     fn locate(

@@ -7,10 +7,8 @@ use hyperion_vault_app::state::scan::scan_identities;
 use hyperion_vault_core::auth::AuthMount;
 use hyperion_vault_core::identity::{AccountId, Alias, Identity, IdentityId, IdentityKind};
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
-use hyperion_vault_core::state::table::one_time::OneTimeResponse;
 use hyperion_vault_core::state::token_index::TokenProfile;
 use hyperion_vault_core::time::Timestamp;
-use hyperion_vault_core::usage::Owner;
 use hyperion_vault_engine::Requester;
 
 use super::People;
@@ -178,10 +176,6 @@ impl Names {
     pub(super) fn holds(&self, grant: &TokenProfile) -> bool {
         grant.entity.is_some_and(|id| self.entities.contains(&id))
             || (grant.is_login && self.is_own_login(grant.identity.as_str(), grant.entity))
-    }
-
-    pub(super) fn created(&self, row: &OneTimeResponse) -> bool {
-        self.is_creator(row.created_by.as_str(), row.owner.as_ref().and_then(Owner::as_entity))
     }
 
     pub(super) fn is_creator(&self, login: &str, entity: Option<IdentityId>) -> bool {

@@ -18,7 +18,11 @@ impl People {
     /// # Errors
     /// [`AppError::NotFound`] if there is nobody, or the error of a directory that could know them.
     pub async fn named(&self, caller: &Principal, name: &str) -> Result<Vec<Subject>, AppError> {
-        let permit = caller.authorize_review()?;
+        caller.authorize_review()?;
+        self.find_all(name).await
+    }
+
+    pub(super) async fn find_all(&self, name: &str) -> Result<Vec<Subject>, AppError> {
         let who = name.to_owned();
         let mut listed =
             self.review.blocking(move |review| review.load_people(Scope::People, &who, &|_| false)).await?;
@@ -38,7 +42,7 @@ impl People {
             }
         }
         if named.subjects.is_empty() {
-            listed = self.review.directory(permit, Scope::People).await?;
+            listed = self.review.blocking(|review| review.load(Scope::People)).await?;
         }
         if named.subjects.is_empty() && named.warnings().is_empty() {
             named.subjects = self.find_deleted(&listed, name).await?;

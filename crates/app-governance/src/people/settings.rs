@@ -1,7 +1,6 @@
 //! Lists the passwords and other credentials that a person typed into the settings of auth methods.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_core::auth::AuthName;
 
 use super::exposure::{Item, Place, State, Step};
 use super::holdings::{Holdings, login_of};
@@ -38,7 +37,7 @@ impl People {
             };
             let route = path.strip_prefix("/auth/").unwrap_or(path).to_owned();
             let place = Place::Engine { mount: "auth".to_owned(), route };
-            if let Some((mount, name)) = user_at(path)
+            if let Some((mount, name)) = credential.user()
                 && let Some(is_open) = self.logins.is_invitation_open(&mount, &name)?
             {
                 if is_open {
@@ -52,10 +51,4 @@ impl People {
         }
         Ok(items)
     }
-}
-
-/// Splits `/auth/METHOD/users/NAME`.
-fn user_at(path: &str) -> Option<(AuthName, AuthName)> {
-    let (mount, name) = path.strip_prefix("/auth/")?.split_once("/users/")?;
-    AuthName::parse(mount).ok().zip(AuthName::parse(name).ok())
 }

@@ -99,7 +99,7 @@ impl AccessReview {
         })
     }
 
-    pub(super) fn load(&self, scope: Scope) -> Result<Directory, AppError> {
+    pub(crate) fn load(&self, scope: Scope) -> Result<Directory, AppError> {
         self.load_for(scope, Focus::default())
     }
 

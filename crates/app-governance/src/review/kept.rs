@@ -1,76 +1,59 @@
-//! Finds the ways in which a person or group still has access that was taken from them.
-//!
-//! Each thing that they hold is compiled on its own and compared with the loss. It counts only if their combined rights
-//! allow the request too, so the result agrees with an access check.
+//! Selects the routes by which a person or group still has access that was taken from them.
 
-mod issued;
 mod loss;
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
-
-use hyperion_vault_app::access::ownership::is_owner;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_core::identity::{Alias, Identity, IdentityId, ResolvedEntity, TemporaryGrant};
-use hyperion_vault_core::policy::Acl;
+use hyperion_vault_core::identity::{Alias, IdentityId};
 use hyperion_vault_core::project::Project;
-use hyperion_vault_core::project_credential::{CredentialRow, ProjectCredential};
-use hyperion_vault_core::state::table::tokens;
 
-pub(crate) use issued::IssuedTokens;
 pub(crate) use loss::Loss;
 
 use super::focus::Focus;
-use super::reasons::alone;
+use super::routes::{Gives, Records, Route, Rules, Source, Sources, routes};
 use super::subject::Rights;
 use super::{AccessReview, Directory, Grant, Scope, Subject, SubjectKind};
-use crate::projects::credentials::revocation;
 
-/// The most ways that one answer lists.
-const WAYS_MAX: usize = 1_000;
+/// The most routes that one answer lists.
+const ROUTES_MAX: usize = 1_000;
 
-/// One way in which `holder` has a part of the lost access.
-pub(crate) struct Way {
-    pub holder: Arc<Subject>,
-    pub source: Source,
+/// A route that gives a part of the lost access.
+pub(crate) struct KeptRoute<'a> {
+    pub route: Route<'a>,
     /// The parts of the loss that it gives.
     pub access: Vec<String>,
+    /// The environment whose role it is, if that has the lost one as a layer.
+    pub layer_of: Option<String>,
     /// Whether it gives or denies anything else.
     pub is_wider: bool,
 }
 
-pub(crate) enum Source {
-    /// In the holder's entity or group.
-    Assigned(Grant),
-    Temporary(Box<TemporaryGrant>),
-    /// In the holder's user, login role or group mapping.
-    Login(Grant),
-    /// Only in tokens from earlier logins.
-    Tokens(Grant),
-    /// The holder is in the group `direct`, which is or belongs to the group `giver`. That has `grant`, or else owns a project.
-    Membership {
-        direct: Box<Identity>,
-        giver: String,
-        grant: Option<Grant>,
-    },
-    Ownership(Box<Project>),
-    /// The holder created it.
-    Credential(Box<Project>, ProjectCredential),
-    /// A token that the holder created outside a project.
-    Issued(Box<Subject>),
+/// Whose routes to examine.
+pub(crate) enum Losers {
+    /// A person with their linked logins, or a group alone.
+    One(Box<Subject>),
+    GroupAndMembers(Box<Subject>),
+    /// Everyone who would lose something if the lost roles, policies and groups were deleted.
+    Everyone,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Omissions {
+    pub has_too_many: bool,
+    /// Whether the access record may lack tokens and invitations that they created.
+    pub has_gaps: bool,
 }
 
 impl AccessReview {
     /// Lists what is needed to examine one `person`, or else anyone, after the loss of `roles`. The caller must authorize
     /// whatever it shows of the result.
-    pub(crate) async fn with_tokens(
+    pub(crate) async fn after_loss(
         &self,
         person: Option<String>,
         roles: Vec<String>,
     ) -> Result<Directory, AppError> {
         let is_needed = move |subject: &Subject| match subject.kind {
             SubjectKind::Role => roles.contains(&subject.name),
-            kind => !matches!(kind, SubjectKind::Person | SubjectKind::Machine | SubjectKind::LoginRole),
+            kind => matches!(kind, SubjectKind::Group | SubjectKind::Policy),
         };
         self.blocking(move |review| match person {
             Some(who) => review.load_named_and(Scope::Everything, &who, &is_needed),
@@ -82,239 +65,170 @@ impl AccessReview {
         .await
     }
 
-    /// Covers the linked logins of a person, and a group's members if `with_members`. Also returns whether the list is partial.
-    pub(crate) async fn ways_kept(
+    /// Passes each role or policy of a person's `logins` that gives a part of `access` to `found`.
+    pub(crate) fn each_kept_grant(
         &self,
-        directory: Directory,
-        subject: Subject,
-        loss: Loss,
-        with_members: bool,
-    ) -> Result<(Vec<Way>, bool), AppError> {
-        self.blocking(move |review| {
-            let mut search = Search {
-                review,
-                loss: &loss,
-                covered: BTreeSet::new(),
-                is_deletion: false,
-                ways: Vec::new(),
-            };
-            let is_listed = |id: &IdentityId| directory.subjects.iter().any(|it| it.id == Some(*id));
-            // The linked logins of someone who was renamed in their directory were not found by name.
-            let directory = match subject.id.filter(|id| !is_listed(id)) {
-                Some(id) => review.load_named(Scope::Everything, &id.to_string())?,
-                None => directory,
-            };
-            let subject = Arc::new(subject);
-            search.examine(&subject)?;
-            if subject.kind == SubjectKind::Group {
-                search.covered =
-                    subject.entity().iter().flat_map(|it| &it.groups).map(|group| group.id).collect();
-            }
-            for other in directory.subjects.into_iter().filter(|other| other.kind == SubjectKind::Person) {
-                let is_affected = match subject.kind {
-                    SubjectKind::Group => {
-                        with_members && is_member(&other, &subject) && !search.stays_owner(&other)
-                    }
-                    _ => other.id.is_some() && other.id == subject.id && other.method != subject.method,
-                };
-                if is_affected && search.ways.len() >= WAYS_MAX {
-                    return Ok((search.ways, true));
-                }
-                if is_affected {
-                    search.examine(&Arc::new(other))?;
+        logins: &[Subject],
+        access: &Loss,
+        found: &mut dyn FnMut(&Route<'_>),
+    ) -> Result<(), AppError> {
+        let mut rules = Rules::new(self, &[]);
+        for route in routes(&Vec::from_iter(logins), Sources::default()) {
+            for gives in rules.of(&route)? {
+                if !self.parts_given(access, &gives)?.is_empty() {
+                    found(&route);
                 }
             }
-            Ok((search.ways, directory.is_partial))
-        })
-        .await
+        }
+        Ok(())
     }
 
-    /// Like [`AccessReview::ways_kept`], for everyone who would lose something if the roles, policies and groups were deleted.
-    pub(crate) async fn ways_after_deletion(
+    /// Passes each remaining route to `found`. Blocking.
+    pub(crate) fn kept_routes(
         &self,
-        directory: Directory,
-        loss: Loss,
-    ) -> Result<(Vec<Way>, bool), AppError> {
-        self.blocking(move |review| {
-            let covered = loss.groups.iter().filter_map(|group| group.id).collect();
-            let mut search = Search { review, loss: &loss, covered, is_deletion: true, ways: Vec::new() };
-            let is_affected = |person: &Subject| {
-                person.kind == SubjectKind::Person
-                    && (loss.grants.iter().any(|grant| person.holds(grant))
-                        || loss.groups.iter().any(|group| is_member(person, group)))
-            };
-            for person in directory.subjects.into_iter().filter(is_affected) {
-                if search.ways.len() >= WAYS_MAX {
-                    return Ok((search.ways, true));
-                }
-                search.examine(&Arc::new(person))?;
+        (directory, losers): (&Directory, Losers),
+        loss: &Loss,
+        records: &Records,
+        found: &mut dyn FnMut(KeptRoute<'_>),
+    ) -> Result<Omissions, AppError> {
+        let projects = self.projects()?;
+        let omissions = Omissions { has_too_many: directory.is_partial, has_gaps: false };
+        let is_deletion = matches!(losers, Losers::Everyone);
+        let mut search = Search {
+            review: self,
+            loss,
+            records,
+            projects: &projects,
+            is_deletion,
+            found,
+            count: 0,
+            omissions,
+        };
+        let people = directory.subjects.iter().filter(|it| it.kind == SubjectKind::Person);
+        match losers {
+            Losers::One(subject) => {
+                let logins = self.with_linked(directory, *subject)?;
+                search.examine(&Vec::from_iter(&logins), &[])?;
             }
-            Ok((search.ways, directory.is_partial))
-        })
-        .await
+            Losers::GroupAndMembers(group) => {
+                search.examine(&[&*group], &[])?;
+                // What the group and those above it give is listed once, and not again for each member.
+                let listed = Vec::from_iter(group.entity().iter().flat_map(|it| &it.groups).map(|it| it.id));
+                for member in people.filter(|person| is_member(person, &group)) {
+                    if !search.stays_owner(member, &listed) {
+                        search.examine(&[member], &listed)?;
+                    }
+                }
+            }
+            Losers::Everyone => {
+                let deleted = Vec::from_iter(loss.groups.iter().filter_map(|group| group.id));
+                let is_affected = |person: &&Subject| {
+                    loss.grants.iter().any(|grant| person.holds(grant))
+                        || loss.groups.iter().any(|group| is_member(person, group))
+                };
+                people.filter(is_affected).try_for_each(|person| search.examine(&[person], &deleted))?;
+            }
+        }
+        Ok(search.omissions)
     }
 }
 
 struct Search<'a> {
     review: &'a AccessReview,
     loss: &'a Loss,
-    /// The groups whose rights are already listed as the group's own, and not again for each member.
-    covered: BTreeSet<IdentityId>,
-    /// Whether the lost roles, policies and groups are about to be deleted, and so no longer count.
+    records: &'a Records,
+    projects: &'a [Project],
+    /// Whether the lost roles and policies are about to be deleted, and so no longer count.
     is_deletion: bool,
-    ways: Vec<Way>,
+    found: &'a mut dyn FnMut(KeptRoute<'_>),
+    count: usize,
+    omissions: Omissions,
 }
 
 impl Search<'_> {
-    fn examine(&mut self, holder: &Arc<Subject>) -> Result<(), AppError> {
-        for rights in holder.rights.iter().filter(|rights| !rights.is_disabled()) {
-            let Some(effective) = self.review.acl(rights)? else { continue };
-            for (grant, source) in self.sources(holder, rights) {
-                if self.is_left_out(&grant) {
-                    continue;
-                }
-                let Some(acl) = self.review.acl(&alone(&grant, rights))? else { continue };
-                self.compare(holder, source, &acl, &effective);
-            }
+    fn examine(&mut self, logins: &[&Subject], without: &[IdentityId]) -> Result<(), AppError> {
+        if self.count >= ROUTES_MAX {
+            self.omissions.has_too_many = true;
+            return Ok(());
         }
-        let Some((record, resolved)) = holder.record().zip(holder.entity()) else { return Ok(()) };
-        let memberships = self.memberships(record, resolved);
-        for project in self.loss.projects.iter() {
-            let owning = memberships.iter().filter(|(_, giver)| is_owner(project, giver));
-            let inherited = owning.map(|(direct, giver)| membership(direct, giver, None));
-            let is_listed = is_owner(project, record) && !self.loss.is_ownership;
-            let own = is_listed.then(|| Source::Ownership(Box::new(project.clone())));
-            for source in own.into_iter().chain(inherited).filter(|_| !holder.is_disabled()) {
-                let Some(acl) = self.review.project_acl(project)? else { continue };
-                self.compare(holder, source, &acl, &acl);
+        let made = self.review.made_with(logins, self.records)?;
+        self.omissions.has_gaps |= made.has_gaps;
+        let mut rules = Rules::new(self.review, self.projects);
+        for route in routes(logins, Sources { projects: self.projects, made: Some(&made), without }) {
+            if self.is_left_out(&route) {
+                continue;
             }
-            self.examine_credentials(holder, record, project)?;
-        }
-        self.examine_issued(holder, record)
-    }
-
-    fn is_left_out(&self, grant: &Grant) -> bool {
-        self.loss.given.iter().any(|name| name == grant.name())
-            || (self.is_deletion && self.loss.grants.contains(grant))
-    }
-
-    fn examine_issued(&mut self, holder: &Arc<Subject>, record: &Identity) -> Result<(), AppError> {
-        let loss = self.loss;
-        let Some(issued) = &loss.issued else { return Ok(()) };
-        for token in issued.by(record)? {
-            let mut in_projects = loss.projects.iter().flat_map(|project| &project.credentials);
-            if !in_projects.any(|own| own.creator.is_some() && own.row.full_name() == token.name)
-                && let Some(rights) = token.rights.first()
-                && let Some(acl) = self.review.acl(rights)?
-            {
-                self.compare(holder, Source::Issued(Box::new(token.clone())), &acl, &acl);
+            let gives = rules.of(&route)?;
+            let mut access = Vec::new();
+            for each in &gives {
+                access.extend(self.review.parts_given(self.loss, each)?);
+            }
+            if !access.is_empty() {
+                let is_wider = self.is_wider(&route, &gives);
+                let layer_of = self.layer_of(&route);
+                self.count += 1;
+                (self.found)(KeptRoute { route, access, layer_of, is_wider });
             }
         }
         Ok(())
     }
 
-    fn examine_credentials(
-        &mut self,
-        holder: &Arc<Subject>,
-        record: &Identity,
-        project: &Project,
-    ) -> Result<(), AppError> {
-        let view = self.review.replica.view();
-        let is_holder = |id: IdentityId| id == record.id || record.merged.contains(&id);
-        for credential in
-            project.credentials.iter().filter(|credential| credential.creator.is_some_and(is_holder))
-        {
-            let now = self.review.replica.now(&view)?;
-            let is_live = match &credential.row {
-                CredentialRow::Token(name) => {
-                    tokens::get(&*view, name)?.is_some_and(|token| token.is_live(now))
-                }
-                CredentialRow::LoginRole { .. } => revocation(&view, credential)?.is_some(),
-            };
-            if is_live
-                && let Some(acl) =
-                    self.review.acl(&Rights::of_grant(&Grant::Role(credential.role.clone())))?
-            {
-                self.compare(
-                    holder,
-                    Source::Credential(Box::new(project.clone()), credential.clone()),
-                    &acl,
-                    &acl,
-                );
-            }
+    fn is_left_out(&self, route: &Route<'_>) -> bool {
+        if let Source::Ownership(project, None) = route.source {
+            return self.loss.ownership == Some(project.id);
         }
-        Ok(())
+        route.grant().is_some_and(|grant| {
+            self.loss.given.iter().any(|name| name == grant.name())
+                || (self.is_deletion && self.loss.grants.contains(&grant))
+        })
     }
 
-    fn compare(&mut self, holder: &Arc<Subject>, source: Source, acl: &Acl, effective: &Acl) {
-        let is_default = matches!(&source, Source::Login(Grant::Policy(name)) if name.is_default());
-        let access = self.loss.given_by(acl, effective, is_default);
-        if access.is_empty() {
-            return;
-        }
-        let is_wider = match &source {
-            // What a remaining owner has created serves the project's programs.
-            Source::Credential(project, _) if !self.loss.is_ownership && holder.owns(project) => true,
+    fn is_wider(&self, route: &Route<'_>, gives: &[Gives<'_>]) -> bool {
+        let still_owns =
+            |project: &Project| self.loss.ownership != Some(project.id) && route.holder.owns(project);
+        let exceeds_loss = |is_default_free: bool| {
+            gives.iter().any(|gives| match gives {
+                Gives::Requests { is_default: true, .. } if is_default_free => false,
+                Gives::Requests { own, .. } => !self.loss.includes(own),
+                Gives::Project(_) | Gives::Value(None) => true,
+                Gives::Value(Some(_)) => false,
+            })
+        };
+        match route.source {
+            // What a remaining owner has created serves the project's programs and people.
+            Source::Credential(project, _) => still_owns(project) || exceeds_loss(false),
+            Source::Invitation(user) => {
+                let mut owned = self.projects.iter().filter(|project| still_owns(project));
+                owned.any(|project| user.has_role_of(project)) || exceeds_loss(true)
+            }
             // A group may also have other roles, own projects, or require a second factor. A token may serve a colleague.
-            Source::Membership { .. } | Source::Ownership(_) | Source::Issued(_) => true,
+            Source::Group { .. } | Source::Ownership(..) | Source::Token(_) => true,
             // A new login brings back whatever they are still entitled to.
             Source::Tokens(_) => false,
-            Source::Assigned(_) | Source::Temporary(_) | Source::Login(_) | Source::Credential(..) => {
-                !self.loss.includes(acl)
-            }
-        };
-        self.ways.push(Way { holder: Arc::clone(holder), source, access, is_wider });
-    }
-
-    /// Returns each role and policy of one token, with where it comes from.
-    fn sources(&self, holder: &Subject, rights: &Rights) -> Vec<(Grant, Source)> {
-        let next_login = holder.rights.first().map(token_grants).unwrap_or_default();
-        let mut found = Vec::new();
-        for grant in token_grants(rights) {
-            let source = if next_login.contains(&grant) { Source::Login } else { Source::Tokens };
-            found.push((grant.clone(), source(grant)));
-        }
-        let Some(resolved) = rights.entity.as_deref() else { return found };
-        let record =
-            holder.record().filter(|_| holder.kind == SubjectKind::Group).unwrap_or(&resolved.entity);
-        found.extend(lasting_grants(record).map(|grant| (grant.clone(), Source::Assigned(grant))));
-        for grant in in_force(record, rights) {
-            found.push((Grant::Role(grant.role.clone()), Source::Temporary(Box::new(grant.clone()))));
-        }
-        for (direct, giver) in self.memberships(record, resolved) {
-            let temporary = in_force(giver, rights).map(|grant| Grant::Role(grant.role.clone()));
-            let grants = lasting_grants(giver).chain(temporary);
-            found.extend(grants.map(|grant| (grant.clone(), membership(direct, giver, Some(grant)))));
-        }
-        found
-    }
-
-    /// Pairs each direct group of `member` with itself, and with every group that it belongs to.
-    fn memberships<'r>(
-        &self,
-        member: &Identity,
-        resolved: &'r ResolvedEntity,
-    ) -> Vec<(&'r Identity, &'r Identity)> {
-        let mut pairs = Vec::new();
-        for direct in resolved.groups.iter().filter(|group| member.groups.contains(&group.id)) {
-            let mut seen = self.covered.clone();
-            let mut pending = vec![direct];
-            while let Some(giver) = pending.pop() {
-                if seen.insert(giver.id) {
-                    pairs.push((direct, giver));
-                    pending.extend(resolved.groups.iter().filter(|parent| giver.groups.contains(&parent.id)));
-                }
+            Source::Login(_) | Source::Assigned(_) | Source::Temporary(_) | Source::OneTime(_) => {
+                exceeds_loss(false)
             }
         }
-        pairs
+    }
+
+    fn layer_of(&self, route: &Route<'_>) -> Option<String> {
+        let Some(Grant::Role(role)) = route.grant() else { return None };
+        self.projects.iter().find_map(|project| {
+            let heir =
+                project.environments.iter().find(|it| [&it.read_role, &it.write_role].contains(&&role))?;
+            let inherits = heir.layers().iter().any(|layer| self.loss.has_environment(&layer.path));
+            let is_lost = project.path_of(&heir.name).is_ok_and(|path| self.loss.has_environment(&path));
+            (inherits && !is_lost).then(|| format!("{}/{}", project.folder, heir.name))
+        })
     }
 
     /// A member who owns the project in another way loses nothing when the group is removed from its owners.
-    fn stays_owner(&self, member: &Subject) -> bool {
-        let records = member.entity().into_iter().flat_map(|it| it.groups.iter().chain([&it.entity]));
-        let mut others = records.filter(|record| !self.covered.contains(&record.id));
-        self.loss.is_ownership
-            && others.any(|record| self.loss.projects.iter().any(|project| is_owner(project, record)))
+    fn stays_owner(&self, member: &Subject, without: &[IdentityId]) -> bool {
+        let is_lost_ownership = |route: &Route<'_>| matches!(route.source, Source::Ownership(project, _) if self.loss.ownership == Some(project.id));
+        self.loss.ownership.is_some()
+            && routes(&[member], Sources { projects: self.projects, made: None, without })
+                .iter()
+                .any(is_lost_ownership)
     }
 }
 
@@ -327,21 +241,4 @@ fn is_member(person: &Subject, group: &Subject) -> bool {
                 && person.method == group.method
                 && reported.any(|name| name.eq_ignore_ascii_case(group.short_name())))
     })
-}
-
-fn membership(direct: &Identity, giver: &Identity, grant: Option<Grant>) -> Source {
-    Source::Membership { direct: Box::new(direct.clone()), giver: giver.name.to_string(), grant }
-}
-
-fn token_grants(rights: &Rights) -> Vec<Grant> {
-    let policies = rights.policies.iter().cloned().map(Grant::Policy);
-    rights.roles.iter().cloned().map(Grant::Role).chain(policies).collect()
-}
-
-fn lasting_grants(record: &Identity) -> impl Iterator<Item = Grant> {
-    record.roles().iter().cloned().map(Grant::Role).chain(record.policies.iter().cloned().map(Grant::Policy))
-}
-
-fn in_force<'a>(record: &'a Identity, rights: &'a Rights) -> impl Iterator<Item = &'a TemporaryGrant> {
-    record.temporary_grants().iter().filter(|grant| rights.temporary.contains(grant))
 }

@@ -14,7 +14,7 @@ use hyperion_vault_core::project::Project;
 use super::concern::Concerned;
 use super::focus::Focus;
 use super::subject::Rights;
-use super::{AccessReview, Directory, Question, Reason, Scope, Subject, SubjectKind, Verdict};
+use super::{AccessReview, Directory, Question, Scope, Subject, SubjectKind};
 
 impl AccessReview {
     /// Has the login roles, and whoever holds one of the project's roles or has had a temporary grant. The caller must
@@ -80,13 +80,10 @@ impl Subject {
         self.identities().any(|identity| is_owner(project, identity))
     }
 
-    /// Ownership grants no operation on a secret, but a review that omitted it would mislead.
-    pub(super) fn ownership(&self, projects: &[Project]) -> Option<Reason> {
-        let (position, project) =
-            projects.iter().enumerate().find(|(_, it)| self.owns(it) && !self.is_disabled())?;
-        let shared = if position == 0 { "" } else { ", with which this is shared" };
-        let text = format!("owns the project {}{shared}, and can give anyone access to it", project.folder);
-        Some(Reason { verdict: Verdict::Note, grant: None, text })
+    /// Whether one of the project's roles is in the subject's own records.
+    pub(crate) fn has_role_of(&self, project: &Project) -> bool {
+        let held = self.direct_roles();
+        project.roles().any(|role| held.contains(role))
     }
 
     /// The roles in the subject's own records.

@@ -243,26 +243,6 @@ impl Subject {
         self.name.get(start..).unwrap_or(&self.name)
     }
 
-    /// The roles and policies that a person's existing tokens hold, and their next login would not get.
-    #[must_use]
-    pub fn earlier_grants(&self) -> Vec<Grant> {
-        let has_next_login = self.kind == SubjectKind::Person && self.sso_user.is_none();
-        let Some(next) = self.rights.first().filter(|_| has_next_login).map(Rights::grants) else {
-            return Vec::new();
-        };
-        self.grants().into_iter().filter(|grant| !next.contains(grant)).collect()
-    }
-
-    /// The roles and policies that the subject has or would get, sorted and without `default`.
-    #[must_use]
-    pub fn grants(&self) -> Vec<Grant> {
-        let mut grants: Vec<_> = self.rights.iter().flat_map(Rights::grants).collect();
-        grants.retain(|grant| !matches!(grant, Grant::Policy(name) if name.is_default()));
-        grants.sort_unstable();
-        grants.dedup();
-        grants
-    }
-
     #[must_use]
     pub fn holds(&self, grant: &Grant) -> bool {
         self.kind != grant.kind() && self.rights.iter().any(|rights| rights.grants().contains(grant))

@@ -1,7 +1,5 @@
 //! Adds the temporary grants that are in force to the rights under review.
 
-use std::collections::BTreeMap;
-
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::access::identity::{Candidate, IdentityReader, Moment};
 use hyperion_vault_app::error::AppError;
@@ -109,17 +107,6 @@ impl Collector<'_> {
 }
 
 impl Subject {
-    /// Returns the terms of each role that the subject has only for a time.
-    #[must_use]
-    pub fn temporary_roles(&self) -> BTreeMap<String, String> {
-        let Some(rights) = self.rights.first() else { return BTreeMap::new() };
-        let is_lasting =
-            |role| rights.roles.contains(role) || self.entity().is_some_and(|it| it.roles().contains(role));
-        let mut grants = Vec::from_iter(rights.temporary.iter().filter(|grant| !is_lasting(&grant.role)));
-        grants.sort_by_key(|grant| grant.ends_at);
-        grants.into_iter().map(|grant| (grant.role.to_string(), terms(grant))).collect()
-    }
-
     /// The subject's stored entity or identity group. For a group mapping, that is the external group of its name.
     pub(crate) fn record(&self) -> Option<&Identity> {
         let resolved = self.entity()?;

@@ -2,7 +2,6 @@
 
 use hyperion_vault_core::auth::TokenSettings;
 use hyperion_vault_core::grant::GrantMac;
-use hyperion_vault_core::identity::Identity;
 use hyperion_vault_core::policy::Policy;
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::project::Project;
@@ -10,17 +9,14 @@ use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::PutPolicy;
 use hyperion_vault_core::state::table::policies;
 
+pub use crate::state::holders::is_owner;
+
 use crate::error::AppError;
 use crate::ports::View;
 use crate::state::grants::GrantVerifier;
 
 /// Takes the place of `default`, to which an admin may have added rules for other secrets.
-const BASE_POLICY: &str = "project-default";
-
-/// Whether the project lists this entity or group, or one that was merged into it.
-pub fn is_owner(project: &Project, identity: &Identity) -> bool {
-    identity.merged.iter().chain([&identity.id]).any(|id| project.owners.contains(&(identity.kind, *id)))
-}
+pub const BASE_POLICY: &str = "project-default";
 
 /// Returns the settings of a login that a project's owners create. Adds the command that creates its policy, if needed.
 pub fn confined_settings(

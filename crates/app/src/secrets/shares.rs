@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use hyperion_vault_audit::{AccessEffect, AuditContext};
+use hyperion_vault_core::identity::{IdentityId, IdentityKind};
 use hyperion_vault_core::limits::CREDENTIAL_BYTES_MAX;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::service_token::{Accessor, ServiceToken};
 use hyperion_vault_core::state::Command;
+use hyperion_vault_core::state::table::identities;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::{OneTimeCode, Plaintext};
 use zeroize::Zeroizing;
@@ -79,8 +81,14 @@ impl Shares {
         Ok(Share { code, expires_at: info.created_at.plus(info.ttl) })
     }
 
-    /// Returns the command that creates a share, for use in a batch.
-    pub(crate) fn prepare(&self, maker: &Principal, new: &NewShare) -> Result<(Command, Share), AppError> {
+    /// Returns the command that creates the link of an invitation, for use in a batch. The accessor of its auth `method`
+    /// tells it from other shares.
+    pub(crate) fn prepare_link(
+        &self,
+        maker: &Principal,
+        new: &NewShare,
+        method: Accessor,
+    ) -> Result<(Command, Share), AppError> {
         let owner = request::owner_for(&*self.0.replica.view(), maker)?;
         let (command, IssuedOneTime { code, info }) = self.0.prepare(&NewOneTime {
             content: &new.value,
@@ -88,7 +96,7 @@ impl Shares {
             path: SHARE_PATH,
             created_by: creator_name(maker),
             creator: Creator::Unchanged(Some(&owner)),
-            wrapped_accessor: None,
+            wrapped_accessor: Some(method),
         })?;
         Ok((command, Share { code, expires_at: info.created_at.plus(info.ttl) }))
     }
@@ -96,7 +104,8 @@ impl Shares {
     /// Returns the unopened shares that the caller created, or all of them for an admin. The newest comes first.
     pub async fn list(&self, caller: &Principal) -> Result<Vec<OneTimeInfo>, AppError> {
         let mut shares = self.0.list().await?;
-        shares.retain(|share| may_manage(caller, &share.created_by));
+        let entities = self.entities_of(caller)?;
+        shares.retain(|share| may_manage(caller, &entities, share));
         shares.sort_by_key(|share| std::cmp::Reverse(share.created_at));
         Ok(shares)
     }
@@ -114,8 +123,20 @@ impl Shares {
         const MISSING: AppError = AppError::NotFound("no such share");
         audit.set_name(id);
         let row = self.0.find_by_accessor(Accessor::parse(id).ok_or(MISSING)?).await?;
-        let row = row.filter(|row| may_manage(caller, row.created_by.as_str())).ok_or(MISSING)?;
+        let entities = self.entities_of(caller)?;
+        let row = row.filter(|row| may_manage(caller, &entities, &OneTimeInfo::of(row))).ok_or(MISSING)?;
         self.0.remove(&row, audit).await?.then_some(()).ok_or(MISSING)
+    }
+
+    /// Returns the entities under which the caller's shares may be stored.
+    fn entities_of(&self, caller: &Principal) -> Result<Vec<IdentityId>, AppError> {
+        let view = self.0.replica.view();
+        let mut ids = Vec::from_iter(request::owner_for(&*view, caller)?.as_entity());
+        if let Some(entity) = &caller.entity {
+            let stored = identities::get(&*view, IdentityKind::Entity, entity.id)?;
+            ids.extend(stored.into_iter().flat_map(|stored| stored.identity.merged).chain([entity.id]));
+        }
+        Ok(ids)
     }
 
     /// Looks up a share by code. A caller that reveals its value must count `None` as a failed guess.
@@ -148,8 +169,11 @@ fn creator_name(caller: &Principal) -> &str {
     login.filter(|login| !login.is_empty()).unwrap_or(caller.token.as_str())
 }
 
-fn may_manage(caller: &Principal, created_by: &str) -> bool {
-    created_by == creator_name(caller) || caller.authorize_admin().is_ok()
+/// The name alone would admit the next account that an identity provider gives it to.
+fn may_manage(caller: &Principal, entities: &[IdentityId], share: &OneTimeInfo) -> bool {
+    let is_own = share.created_by == creator_name(caller)
+        && share.creator_entity.is_none_or(|id| entities.contains(&id));
+    is_own || caller.authorize_admin().is_ok()
 }
 
 /// The error for an unknown, expired or used code. It does not reveal which.

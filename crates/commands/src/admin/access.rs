@@ -2,9 +2,10 @@
 
 mod gaps;
 pub(crate) mod kept;
+mod seen;
 mod uses;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use clap::builder::PossibleValuesParser;
@@ -39,12 +40,13 @@ enum AccessCommand {
     People(People),
     Uses(uses::Uses),
     Kept(kept::Kept),
+    Seen(seen::Seen),
     Gaps(gaps::Gaps),
 }
 
 /// Explain whether someone may do something with a secret or any other path.
 ///
-/// Exits with 0 if they may, also under a condition, and with 4 if not. If several subjects have the name, all must be allowed.
+/// Exits with 0 if they may, also under a condition, and with 4 if not. A person may do what any of their linked logins may. If several subjects have the name, all must be allowed.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault access check ada read shop/db
@@ -117,6 +119,7 @@ pub(super) fn run(args: &AccessArgs) -> anyhow::Result<ExitCode> {
             }
             AccessCommand::Gaps(gaps) => return gaps.run(&client).await.map(|()| ExitCode::SUCCESS),
             AccessCommand::Uses(uses) => return uses.run(&client).await.map(|()| ExitCode::SUCCESS),
+            AccessCommand::Seen(seen) => return seen.run(&client).await.map(|()| ExitCode::SUCCESS),
             AccessCommand::Kept(kept) => return kept.run(&client).await.map(|()| ExitCode::SUCCESS),
             AccessCommand::People(People { format }) => (format, client.people().await),
         };
@@ -142,7 +145,9 @@ async fn review(client: &Client, who: Option<&str>, question: &Question) -> anyh
             .join("\n"),
         None => table(
             ["NAME", "KIND", "REASON"],
-            report.findings.iter().map(|found| row(found, &answer.known_as)),
+            by_person(&report.findings, |found| &found.subject, &answer.linked)
+                .iter()
+                .filter_map(|logins| row(logins, &answer.known_as)),
         ),
     })?;
     if report.partial {
@@ -170,39 +175,64 @@ fn explanation(finding: &AccessFinding, known_as: &BTreeMap<String, String>) -> 
     lines.map(|line| printable(&line)).collect::<Vec<_>>().join("\n")
 }
 
-fn row(finding: &AccessFinding, known_as: &BTreeMap<String, String>) -> [String; 3] {
+/// Puts the linked logins of each person together. Any other subject is alone.
+fn by_person<'a, T>(
+    all: &'a [T],
+    subject: impl Fn(&T) -> &SubjectInfo,
+    linked: &BTreeMap<String, String>,
+) -> Vec<Vec<&'a T>> {
+    let mut people = Vec::<Vec<&T>>::new();
+    let mut positions = BTreeMap::new();
+    for each in all {
+        let first = linked.get(&subject(each).name).filter(|_| subject(each).kind == "person");
+        let position = first.map_or(people.len(), |first| *positions.entry(first).or_insert(people.len()));
+        match people.get_mut(position) {
+            Some(logins) => logins.push(each),
+            None => people.push(vec![each]),
+        }
+    }
+    people
+}
+
+fn row(logins: &[&AccessFinding], known_as: &BTreeMap<String, String>) -> Option<[String; 3]> {
+    let names = Vec::from_iter(logins.iter().map(|finding| label(&finding.subject, known_as)));
+    let finding = logins.first()?;
     let reasons: Vec<_> = finding.reasons.iter().map(|reason| reason.text.as_str()).collect();
-    [label(&finding.subject, known_as).to_owned(), finding.subject.kind.clone(), reasons.join("; ")]
+    Some([names.join(", "), finding.subject.kind.clone(), reasons.join("; ")])
 }
 
 fn subjects_table(listed: &SubjectListing) -> String {
-    let rows = listed.list.subjects.iter().map(|subject| {
-        let old = listed.old_tokens.get(&subject.name).map(Vec::as_slice).unwrap_or_default();
-        let names = |kind: &str, names: &[String]| {
-            let temporary = listed.temporary.get(&subject.name).filter(|_| kind == "role");
-            let marked = names.iter().map(|name| match old.contains(&format!("{kind}:{name}")) {
-                true => format!("{name} (old token)"),
-                false => match temporary.and_then(|roles| roles.get(name)) {
-                    Some(terms) => format!("{name} ({terms})"),
-                    None => name.clone(),
-                },
-            });
-            or_dash((!names.is_empty()).then(|| Vec::from_iter(marked).join(" ")))
-        };
+    let people = by_person(&listed.list.subjects, |subject| subject, &listed.linked);
+    let rows = people.iter().filter_map(|logins| {
+        let subject = logins.first()?;
         let state = match (subject.disabled, subject.description.ends_with("MFA (not enrolled)")) {
             (true, _) => "disabled",
             (false, true) => "active, not enrolled",
             (false, false) => "active",
         };
-        [
-            label(subject, &listed.known_as).to_owned(),
-            subject.kind.clone(),
-            state.to_owned(),
-            names("role", &subject.roles),
-            names("policy", &subject.policies),
-        ]
+        let grants = |kind: &str| {
+            let all = BTreeSet::from_iter(logins.iter().flat_map(|login| marked_grants(listed, login, kind)));
+            or_dash((!all.is_empty()).then(|| Vec::from_iter(all).join(" ")))
+        };
+        let names = Vec::from_iter(logins.iter().map(|login| label(login, &listed.known_as)));
+        Some([names.join(", "), subject.kind.clone(), state.to_owned(), grants("role"), grants("policy")])
     });
     table(["NAME", "KIND", "STATE", "ROLES", "POLICIES"], rows)
+}
+
+/// Returns a subject's roles or policies, and marks those that it has only for a time.
+fn marked_grants(listed: &SubjectListing, subject: &SubjectInfo, kind: &str) -> Vec<String> {
+    let old = listed.old_tokens.get(&subject.name).map(Vec::as_slice).unwrap_or_default();
+    let temporary = listed.temporary.get(&subject.name).filter(|_| kind == "role");
+    let names = if kind == "role" { &subject.roles } else { &subject.policies };
+    let marked = names.iter().map(|name| match old.contains(&format!("{kind}:{name}")) {
+        true => format!("{name} (old token)"),
+        false => match temporary.and_then(|roles| roles.get(name)) {
+            Some(terms) => format!("{name} ({terms})"),
+            None => name.clone(),
+        },
+    });
+    marked.collect()
 }
 
 /// Prints who loses access by a deletion to standard error. A failure to find out doesn't prevent the deletion.

@@ -11,6 +11,7 @@ use hyperion_vault_api::access::ChangePasswordRequest;
 use hyperion_vault_api::client::Client;
 
 use self::confirm::Confirm;
+pub(super) use self::offboarding::describe_exposure;
 use self::offboarding::{CleanUp, Offboard};
 use super::say;
 use crate::failure::with_hint;
@@ -37,7 +38,7 @@ pub(super) struct Disable {
     name: String,
 }
 
-/// Accept a disabled person's logins and tokens again.
+/// Accept a disabled person's logins and tokens again, and list the rights that come back.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault user enable ada")]

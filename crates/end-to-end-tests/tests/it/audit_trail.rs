@@ -69,7 +69,7 @@ const ANY_ACCESSOR: &str = "an accessor";
 /// An authorized request for every route, plus setup and cleanup. A few cannot succeed here: membership changes need
 /// more nodes, a restore needs a backup, share codes are random, and there are no people.
 #[rustfmt::skip]
-const SUCCESSES: [Step; 115] = [
+const SUCCESSES: [Step; 117] = [
     (Caller::Admin, "POST /v1/secrets", r#"{"name": "db/a", "kind": "automatic", "rotation_interval_secs": 86400}"#, 201, "secret.create", "db/a", 1),
     (Caller::Admin, "GET /v1/secrets", "", 200, "secret.list", "", 0),
     (Caller::Reader, "GET /v1/secrets/db/a", "", 200, "secret.read", "db/a", 1),
@@ -124,6 +124,7 @@ const SUCCESSES: [Step; 115] = [
     (Caller::Admin, "POST /v1/admin/projects/missing/tokens", "", 404, "token.issue", "missing", 0),
     (Caller::Admin, "POST /v1/admin/projects/missing/revoke", "", 404, "token.revoke", "missing", 0),
     (Caller::Admin, "GET /v1/admin/projects/missing/readers", "", 404, "access.review", "missing", 0),
+    (Caller::Admin, "GET /v1/admin/projects/missing/seen", "", 404, "access.review", "missing", 0),
     (Caller::Admin, "GET /v1/admin/projects/missing/audit", "", 404, "audit.read", "missing", 0),
     (Caller::Admin, "GET /v1/admin/projects/missing/problems", "", 404, "problem.list", "missing", 0),
     (Caller::Admin, "POST /v1/admin/setup/kubernetes", r#"{"answers": {"role": "pod", "namespace": "a", "service_account": "b", "vault_url": "https://v"}}"#, 200, "login.set_up", "kubernetes/pod", 0),
@@ -162,6 +163,7 @@ const SUCCESSES: [Step; 115] = [
     (Caller::Admin, "GET /v1/admin/projects/old", "", 200, "project.read", "old", 0),
     (Caller::Admin, "GET /v1/admin/renames/secret/old", "", 200, "project.read", "secret/old", 0),
     (Caller::Admin, "PATCH /v1/admin/projects/old", r#"{"owners_may_invite": true}"#, 200, "project.owners", "old", 0),
+    (Caller::Admin, "POST /v1/admin/projects/old/settings", "{}", 200, "project.write", "old", 0),
     (Caller::Admin, "POST /v1/admin/projects/old/layers", r#"{"environments": ["dev"]}"#, 404, "project.write", "old", 0),
     (Caller::Admin, "POST /v1/admin/projects/old/rename", r#"{"to": "new"}"#, 200, "project.rename", "old", 0),
     (Caller::Admin, "POST /v1/admin/projects/new/delete", "{}", 200, "project.delete", "new", 0),

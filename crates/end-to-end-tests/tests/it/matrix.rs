@@ -56,6 +56,7 @@ fn granted(route: &Route) -> u16 {
         | Endpoint::ReadProject
         | Endpoint::SetProjectOwners
         | Endpoint::ChangeLayers
+        | Endpoint::ChangeProjectSettings
         | Endpoint::RenameProject
         | Endpoint::DeleteProject
         | Endpoint::UnsilenceProblem
@@ -76,6 +77,7 @@ fn granted(route: &Route) -> u16 {
         | Endpoint::IssueProjectToken
         | Endpoint::RevokeInProject
         | Endpoint::ProjectReaders
+        | Endpoint::SeenInProject
         | Endpoint::ProjectAudit
         | Endpoint::ProjectProblems
         | Endpoint::LinkPeople
@@ -310,6 +312,9 @@ impl Matrix {
                 issue_token(vault, json!({"name": name, "role": "with"})).await;
                 (path(&name), Value::Null)
             }
+            Endpoint::ReadTokenByValue | Endpoint::RevokeTokenByValue => {
+                (path(""), json!({"token": issue_token(vault, json!({"name": name, "role": "with"})).await}))
+            }
             Endpoint::RedeemLogin => (path(""), json!({"code": "a", "code_verifier": "a".repeat(43)})),
             Endpoint::RevokeShare => (path("0"), Value::Null),
             Endpoint::ChangePassword => (path(""), json!({"current_password": "a", "new_password": "b"})),
@@ -340,6 +345,7 @@ impl Matrix {
             | Endpoint::IssueProjectToken
             | Endpoint::RevokeInProject
             | Endpoint::ProjectReaders
+            | Endpoint::SeenInProject
             | Endpoint::ProjectAudit
             | Endpoint::ProjectProblems => (path("missing"), Value::Null),
             Endpoint::LinkPeople => (path(""), json!({"name": name, "other": name})),
@@ -351,9 +357,10 @@ impl Matrix {
             Endpoint::FreeUsage => (path(""), json!({"resource": "tokens", "owner": "unknown"})),
             Endpoint::ListRenames => (path(&format!("secret/{name}")), Value::Null),
             Endpoint::ListProjects | Endpoint::ReadProject => (path(&name), Value::Null),
-            Endpoint::PutProject | Endpoint::SetProjectOwners | Endpoint::DeleteProject => {
-                (path(&name), json!({}))
-            }
+            Endpoint::PutProject
+            | Endpoint::SetProjectOwners
+            | Endpoint::ChangeProjectSettings
+            | Endpoint::DeleteProject => (path(&name), json!({})),
             Endpoint::ChangeLayers => (path(&name), json!({"environments": ["dev"]})),
             Endpoint::RenameProject => (path(&name), json!({"to": "renamed"})),
             Endpoint::AddDestination => {

@@ -327,12 +327,16 @@ impl Components {
             fixed_routes: hyperion_vault_compat::route_rule,
             serves_vault_api: settings.access.serves_vault_api,
         };
-        AccessReview::new(Arc::clone(&self.replica), Arc::clone(&self.grants), questions)
+        AccessReview::new(
+            Arc::clone(&self.replica),
+            Arc::clone(&self.grants),
+            self.access_record(settings),
+            questions,
+        )
     }
 
-    fn owners(&self, settings: &Settings, logins: &Arc<Logins>, review: &AccessReview) -> Owners {
+    fn owners(&self, logins: &Arc<Logins>, review: &AccessReview) -> Owners {
         Owners {
-            record: self.access_record(settings),
             replica: Arc::clone(&self.replica),
             settings: self.cluster_settings(),
             entropy: Arc::clone(&self.entropy),
@@ -430,7 +434,7 @@ impl Components {
                 secrets: Arc::clone(&self.secrets),
                 engines: Arc::clone(&self.engines),
             },
-            owners: self.owners(settings, &logins, &access_review),
+            owners: self.owners(&logins, &access_review),
             setup: Setup {
                 replica: Arc::clone(replica),
                 logins: Arc::clone(&logins),

@@ -272,7 +272,18 @@ impl Parts {
             fixed_routes: hyperion_vault_compat::route_rule,
             serves_vault_api: true,
         };
-        let review = AccessReview::new(replica.clone(), grants.clone(), questions);
+        let record = Arc::new(AccessRecord::new(RecordDependencies {
+            replica: replica.clone(),
+            grants: grants.clone(),
+            audit_log: audit_log.clone(),
+            peers: self.peers.clone(),
+            entropy: entropy.clone(),
+            logins: logins.clone(),
+            engines: engines.all().to_vec(),
+            // The log has no files.
+            started_empty: true,
+        }));
+        let review = AccessReview::new(replica.clone(), grants.clone(), record.clone(), questions);
         People {
             review: review.clone(),
             projects: hyperion_vault_app_governance::projects::Projects {
@@ -287,17 +298,7 @@ impl Parts {
             replica: replica.clone(),
             identities: Identities::new(replica.clone(), grants.clone(), entropy.clone()),
             auth_methods: AuthMounts::new(replica.clone(), settings.clone(), entropy.clone()),
-            record: Arc::new(AccessRecord::new(RecordDependencies {
-                replica: replica.clone(),
-                grants: grants.clone(),
-                audit_log: audit_log.clone(),
-                peers: self.peers.clone(),
-                entropy: entropy.clone(),
-                logins: logins.clone(),
-                engines: engines.all().to_vec(),
-                // The log has no files.
-                started_empty: true,
-            })),
+            record,
             secrets: secrets.clone(),
             engines,
             secret_mounts,
@@ -335,7 +336,6 @@ impl Parts {
             engines: people.engines.clone(),
             projects: people.projects.clone(),
             owners: Owners {
-                record: people.record.clone(),
                 replica: replica.clone(),
                 settings: settings.clone(),
                 entropy: entropy.clone(),

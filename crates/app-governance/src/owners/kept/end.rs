@@ -1,105 +1,124 @@
-//! Ends one way in which someone keeps access.
+//! Ends one route by which someone keeps access.
 
 use hyperion_vault_app::access::token_selection::TokenSelection;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
+use hyperion_vault_app::secrets::one_time::none_if_missing;
 use hyperion_vault_audit::{Action, AuditContext};
 use hyperion_vault_core::identity::{Identity, IdentityId};
-use hyperion_vault_core::name::TokenName;
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::project::Project;
-use hyperion_vault_core::service_token::Accessor;
 use hyperion_vault_core::state::Command;
-use hyperion_vault_core::state::command::RevokeToken;
+use hyperion_vault_core::state::command::{RevokeToken, TakeOneTime};
 use hyperion_vault_core::state::token_index::TokenProfile;
 
 use crate::owners::Owners;
 use crate::owners::members::{assignee, remove_grants};
 use crate::projects::credentials::revocation;
-use crate::review::kept::{Source, Way};
+use crate::review::routes::Ending;
 use crate::review::{Grant, Subject, SubjectKind};
 
 impl Owners {
     /// Without a `permit`, the caller must be an admin.
-    pub(super) async fn end_way(
+    pub(super) async fn end_route(
         &self,
-        way: &Way,
+        holder: &Subject,
+        ending: &Ending,
         permit: Option<&ProjectPermit>,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        let holder = format!("{}:{}", way.holder.kind.as_str(), way.holder.name);
-        let (action, name) = match &way.source {
-            Source::Credential(_, credential) => (Action::TokenRevoke, credential.row.full_name()),
-            Source::Issued(token) => (Action::TokenRevoke, token.name.clone()),
-            Source::Tokens(_) => (Action::TokenRevoke, holder),
-            Source::Ownership(project) => (Action::ProjectOwners, project.folder.to_string()),
-            Source::Assigned(_) | Source::Temporary(_) | Source::Login(_) | Source::Membership { .. } => {
-                (Action::IdentityWrite, holder)
-            }
-        };
+        let (action, name) = audited(holder, ending);
         audit.begin_next(action);
         audit.set_name(&name);
-        if let Source::Issued(token) = &way.source
-            && token.kind == SubjectKind::ServiceToken
-        {
-            let tokens =
-                TokenSelection::of(&self.replica, Accessor::parse(&name).into_iter().collect()).await?;
-            return tokens.revoke(&self.replica, audit).await;
+        match ending {
+            Ending::EditLogin(grant) | Ending::RevokeTokensWith(grant) => {
+                self.apply_ending(holder, ending, permit, audit).await?;
+                if holder.kind != SubjectKind::Person || !permit.is_none_or(ProjectPermit::is_admin) {
+                    return Ok(());
+                }
+                let tokens = TokenSelection::find(&self.replica, tokens_with(holder, grant.clone())).await?;
+                if !tokens.accessors.is_empty() {
+                    audit.begin_next(Action::TokenRevoke);
+                    tokens.revoke(&self.replica, audit).await?;
+                }
+                Ok(())
+            }
+            Ending::RevokeServiceToken(accessor) => {
+                TokenSelection::of(&self.replica, [*accessor].into())
+                    .await?
+                    .revoke(&self.replica, audit)
+                    .await
+            }
+            Ending::EndInvitation(mount, user) => self.logins.end_invitation(mount, user, audit).await,
+            Ending::RemoveOneTime(_, fingerprint) => {
+                let command = Command::TakeOneTime(TakeOneTime { fingerprint: *fingerprint });
+                none_if_missing(self.replica.change(command, audit).await).map(drop)
+            }
+            Ending::Unassign(_)
+            | Ending::EndTemporaryGrant(_)
+            | Ending::LeaveGroup(_)
+            | Ending::RemoveOwner(_)
+            | Ending::RevokeCredential(..)
+            | Ending::RevokeNamedToken(_) => self.apply_ending(holder, ending, permit, audit).await,
         }
+    }
+
+    async fn apply_ending(
+        &self,
+        holder: &Subject,
+        ending: &Ending,
+        permit: Option<&ProjectPermit>,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
         let plan = |view: &View| {
             if let Some(permit) = permit {
                 self.projects.record(view, permit)?;
             }
-            Ok((self.ending(view, way)?, ()))
+            Ok((self.ending_commands(view, holder, ending)?, ()))
         };
-        self.replica.change_all(plan, audit).await?;
-        if let Source::Login(grant) | Source::Tokens(grant) = &way.source
-            && way.holder.kind == SubjectKind::Person
-            && permit.is_none_or(ProjectPermit::is_admin)
-        {
-            let tokens = TokenSelection::find(&self.replica, tokens_with(&way.holder, grant.clone())).await?;
-            if !tokens.accessors.is_empty() {
-                audit.begin_next(Action::TokenRevoke);
-                tokens.revoke(&self.replica, audit).await?;
-            }
-        }
-        Ok(())
+        self.replica.change_all(plan, audit).await
     }
 
-    fn ending(&self, view: &View, Way { holder, source, .. }: &Way) -> Result<Vec<Command>, AppError> {
+    fn ending_commands(
+        &self,
+        view: &View,
+        holder: &Subject,
+        ending: &Ending,
+    ) -> Result<Vec<Command>, AppError> {
         let assignments = self.assignments(view)?;
         let assignee = assignee(holder);
-        let command = match source {
-            Source::Assigned(grant) => assignments.revise(&assignee, |record| unassign(record, grant))?,
-            Source::Temporary(grant) => assignments.revise(&assignee, |record| {
-                record.end_temporary_grants(assignments.now, |own| own.id == grant.id);
+        let command = match ending {
+            Ending::Unassign(grant) => assignments.revise(&assignee, |record| unassign(record, grant))?,
+            Ending::EndTemporaryGrant(id) => assignments.revise(&assignee, |record| {
+                record.end_temporary_grants(assignments.now, |own| own.id == *id);
                 Ok(())
             })?,
-            Source::Membership { direct, .. } => assignments.revise(&assignee, |record| {
-                record.groups.remove(&direct.id);
+            Ending::LeaveGroup(id) => assignments.revise(&assignee, |record| {
+                record.groups.remove(id);
                 Ok(())
             })?,
-            Source::Login(grant) => match self.login_row(view, holder)? {
+            Ending::EditLogin(grant) => match self.login_row(view, holder)? {
                 Some(row) => self.without_grants(row, std::slice::from_ref(grant))?,
                 None => None,
             },
-            Source::Tokens(_) => None,
-            Source::Issued(token) => {
-                let name = TokenName::parse(&token.name).map_err(AppError::internal)?;
-                Some(Command::RevokeToken(RevokeToken { name }))
-            }
-            Source::Ownership(project) => {
+            Ending::RevokeNamedToken(name) => Some(Command::RevokeToken(RevokeToken { name: name.clone() })),
+            Ending::RemoveOwner(project) => {
                 let mut project = self.current(view, project)?;
                 let ids = ids_of(holder);
                 project.owners.retain(|(kind, id)| *kind != assignee.kind || !ids.contains(id));
                 Some(self.projects.put_command(view, &project)?)
             }
-            Source::Credential(project, credential) => {
+            Ending::RevokeCredential(project, credential) => {
                 let mut project = self.current(view, project)?;
-                project.credentials.retain(|own| own != credential);
+                project.credentials.retain(|own| *own != **credential);
                 let put = self.projects.put_command(view, &project)?;
                 return Ok(revocation(view, credential)?.into_iter().chain([put]).collect());
             }
+            // These have use cases of their own.
+            Ending::RevokeTokensWith(_)
+            | Ending::RevokeServiceToken(_)
+            | Ending::EndInvitation(..)
+            | Ending::RemoveOneTime(..) => None,
         };
         Ok(Vec::from_iter(command))
     }
@@ -111,6 +130,23 @@ impl Owners {
             .find(|found| found.id == project.id)
             .cloned()
             .ok_or(AppError::NO_SUCH_PROJECT)
+    }
+}
+
+/// Returns the action and the name for the audit record.
+fn audited(holder: &Subject, ending: &Ending) -> (Action, String) {
+    let holder = format!("{}:{}", holder.kind.as_str(), holder.name);
+    match ending {
+        Ending::RevokeCredential(_, credential) => (Action::TokenRevoke, credential.row.full_name()),
+        Ending::RevokeNamedToken(name) => (Action::TokenRevoke, name.to_string()),
+        Ending::RevokeServiceToken(accessor) => (Action::TokenRevoke, accessor.to_string()),
+        Ending::RevokeTokensWith(_) => (Action::TokenRevoke, holder),
+        Ending::RemoveOwner(project) => (Action::ProjectOwners, project.folder.to_string()),
+        Ending::RemoveOneTime(accessor, _) => (Action::ShareRevoke, accessor.to_string()),
+        Ending::EndInvitation(mount, user) => (Action::IdentityWrite, format!("person:{mount}/{user}")),
+        Ending::Unassign(_) | Ending::EndTemporaryGrant(_) | Ending::EditLogin(_) | Ending::LeaveGroup(_) => {
+            (Action::IdentityWrite, holder)
+        }
     }
 }
 

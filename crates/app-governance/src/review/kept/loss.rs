@@ -7,14 +7,15 @@ use hyperion_vault_app::access::roles::mounts_of;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::served_version;
 use hyperion_vault_core::mount::{KvVersion, Mount};
+use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Acl, AclMounts, Action, Capability, Role};
-use hyperion_vault_core::project::{AccessLevel, Environment, Place, Project};
+use hyperion_vault_core::project::{AccessLevel, Environment, Place, Project, ProjectId};
 use hyperion_vault_core::state::table::kv_mounts;
 use hyperion_vault_core::time::Timestamp;
 
-use super::IssuedTokens;
 use crate::projects::roles::invalid_rule;
 use crate::review::reasons::alone;
+use crate::review::routes::Gives;
 use crate::review::subject::Rights;
 use crate::review::{AccessReview, Grant, Subject};
 
@@ -23,13 +24,10 @@ pub(crate) struct Loss {
     parts: Vec<Part>,
     /// Ending something that stays within these affects no other access.
     scopes: Vec<Arc<Acl>>,
-    /// The projects whose ownership and credentials count.
-    pub(super) projects: Arc<Vec<Project>>,
-    /// Whether the subject was removed as an owner, or is about to be.
-    pub is_ownership: bool,
+    /// The project from whose owners the subject was removed, or is about to be.
+    pub ownership: Option<ProjectId>,
     /// The names of the roles and policies that the same change gave in its place.
     pub given: Vec<String>,
-    pub issued: Option<IssuedTokens>,
     /// The roles and policies that were named as lost.
     pub(super) grants: Vec<Grant>,
     /// The groups that were named as left.
@@ -39,21 +37,44 @@ pub(crate) struct Loss {
 struct Part {
     label: String,
     acl: Arc<Acl>,
-    /// For an environment, the start of the API paths of its values. Access to metadata does not count.
-    values: Option<String>,
+    environment: Option<LostEnvironment>,
+}
+
+struct LostEnvironment {
+    path: SecretName,
+    /// The start of the API paths of its values. Access to metadata does not count.
+    values: String,
+    level: AccessLevel,
+    /// The projects whose owners can give this level: its own, and for reading those with which it is shared.
+    givers: Vec<ProjectId>,
+}
+
+impl Part {
+    fn counts(&self, path: &str, capability: Capability) -> bool {
+        self.environment
+            .as_ref()
+            .is_none_or(|it| path.starts_with(&it.values) && capability != Capability::List)
+    }
+
+    /// Whether a response from `path`, or else any value, can be a part of it.
+    fn has_value(&self, path: Option<&str>) -> bool {
+        let is_readable =
+            |path| self.counts(path, Capability::Read) && self.acl.may_permit(path, Capability::Read);
+        self.environment.as_ref().is_none_or(|it| it.level == AccessLevel::Read)
+            && path.is_none_or(is_readable)
+    }
 }
 
 impl Loss {
     /// Names the parts that `source` gives to a token whose combined rights are `effective`.
-    pub(super) fn given_by(&self, source: &Acl, effective: &Acl, is_default: bool) -> Vec<String> {
+    fn given_by(&self, source: &Acl, effective: &Acl, is_default: bool) -> Vec<String> {
         let is_given = |part: &&Part| {
             // Every right is a part of an admin's, but those of every login are not worth listing.
             if is_default && part.acl.is_admin() && !source.is_admin() {
                 return false;
             }
             source.overlaps(&part.acl, |path, capability| {
-                let is_value = |start: &String| path.starts_with(start) && capability != Capability::List;
-                part.values.as_ref().is_none_or(is_value) && effective.may_permit(path, capability)
+                part.counts(path, capability) && effective.may_permit(path, capability)
             })
         };
         let label = |part: &Part| match part.acl.is_admin() && !source.is_admin() {
@@ -69,13 +90,40 @@ impl Loss {
         source.is_within(&Vec::from_iter(scopes.map(|scope| &**scope)))
     }
 
+    pub(super) fn has_environment(&self, path: &SecretName) -> bool {
+        self.parts.iter().any(|part| part.environment.as_ref().is_some_and(|it| it.path == *path))
+    }
+
+    /// Leaves only the lowest lost level of the first environment.
+    pub(crate) fn narrow_to_first_part(&mut self) {
+        self.parts.truncate(1);
+    }
+
     fn add(&mut self, label: String, acl: Arc<Acl>) {
         self.scopes.push(Arc::clone(&acl));
-        self.parts.push(Part { label, acl, values: None });
+        self.parts.push(Part { label, acl, environment: None });
     }
 }
 
 impl AccessReview {
+    /// Names the parts of the loss that a route gives.
+    pub(super) fn parts_given(&self, loss: &Loss, gives: &Gives<'_>) -> Result<Vec<String>, AppError> {
+        Ok(match gives {
+            Gives::Requests { own, combined, is_default } => loss.given_by(own, combined, *is_default),
+            Gives::Project(project) => {
+                let by_roles = self.project_acl(project)?.map(|acl| loss.given_by(&acl, &acl, false));
+                let is_giver = |part: &&Part| {
+                    part.environment.as_ref().is_some_and(|it| it.givers.contains(&project.id))
+                };
+                let labels = loss.parts.iter().filter(is_giver).map(|part| part.label.clone());
+                labels.chain(by_roles.unwrap_or_default()).collect()
+            }
+            Gives::Value(path) if !loss.parts.iter().any(|part| part.has_value(*path)) => Vec::new(),
+            Gives::Value(Some(path)) => vec![format!("one response from {path}")],
+            Gives::Value(None) => vec!["one value, which the vault cannot see".to_owned()],
+        })
+    }
+
     /// Everything in these environments beyond the level that is left. It does not depend on the project's roles, which
     /// an admin may have changed.
     pub(crate) fn loss_in_project(
@@ -86,24 +134,25 @@ impl AccessReview {
     ) -> Result<Loss, AppError> {
         let version = if mount.is_built_in() { self.built_in_version()? } else { mount.version() };
         let values = format!("{}/{}", mount.path(), if version == KvVersion::V2 { "data/" } else { "" });
-        // An owner who chooses to read only is still meant to manage the project and its credentials.
-        let is_shut_out = left.iter().any(|(_, left)| left.is_none());
-        let mut loss = Loss {
-            projects: Arc::new(Vec::from_iter(is_shut_out.then(|| project.clone()))),
-            ..Loss::default()
-        };
+        let projects = self.projects()?;
+        let mut loss = Loss::default();
         for (environment, left) in left.iter().filter(|(_, left)| *left != Some(AccessLevel::Write)) {
             let reach = reach(&self.replica.view(), &self.grants, project, environment)?;
             let path = &reach.own.path;
-            let acl = |action| self.environment_acl(mount, &reach.own, action);
-            for layer in &reach.layers {
-                loss.scopes.push(self.environment_acl(mount, layer, Action::Read)?);
-            }
+            let acl = |action| self.acl_of_places(mount, std::slice::from_ref(&reach.own), action);
+            loss.scopes.push(self.acl_of_places(mount, &reach.layers, Action::Read)?);
             loss.scopes.push(acl(Action::Any)?);
-            let read = left.is_none().then_some(("read", Action::Read));
-            for (level, action) in read.into_iter().chain([("write", Action::Update)]) {
-                let label = format!("{level} access to {}", path.as_str());
-                loss.parts.push(Part { label, acl: acl(action)?, values: Some(values.clone()) });
+            let read = left.is_none().then_some(("read", AccessLevel::Read, Action::Read));
+            for (name, level, action) in
+                read.into_iter().chain([("write", AccessLevel::Write, Action::Update)])
+            {
+                let is_giver = |id: &ProjectId| {
+                    *id == project.id || (level == AccessLevel::Read && environment.is_shared_with(id))
+                };
+                let givers = projects.iter().map(|other| other.id).filter(is_giver).collect();
+                let lost = LostEnvironment { path: path.clone(), values: values.clone(), level, givers };
+                let label = format!("{name} access to {}", path.as_str());
+                loss.parts.push(Part { label, acl: acl(action)?, environment: Some(lost) });
             }
         }
         Ok(loss)
@@ -130,16 +179,24 @@ impl AccessReview {
             let Some(acl) = self.project_acl(project)? else { continue };
             loss.add(format!("access to the project {}", project.folder), acl);
         }
-        Ok(Loss { projects, ..loss })
+        Ok(loss)
     }
 
     /// What a project's owners can give themselves.
-    pub(super) fn project_acl(&self, project: &Project) -> Result<Option<Arc<Acl>>, AppError> {
+    fn project_acl(&self, project: &Project) -> Result<Option<Arc<Acl>>, AppError> {
         self.acl(&Rights { roles: project.roles().cloned().collect(), ..Rights::default() })
     }
 
-    fn environment_acl(&self, mount: &Mount, place: &Place, action: Action) -> Result<Arc<Acl>, AppError> {
-        let rules = place.rules(mount, &[action]).map_err(|error| invalid_rule(&error))?;
+    pub(crate) fn acl_of_places(
+        &self,
+        mount: &Mount,
+        places: &[Place],
+        action: Action,
+    ) -> Result<Arc<Acl>, AppError> {
+        let mut rules = Vec::new();
+        for place in places {
+            rules.extend(place.rules(mount, &[action]).map_err(|error| invalid_rule(&error))?);
+        }
         let additional = mounts_of(&rules, &self.replica.view(), &self.grants)?;
         let mounts = AclMounts { built_in: self.built_in_version()?, additional: &additional };
         let any = Role::built_in(Timestamp::EPOCH).ok_or_else(|| AppError::internal("no built-in role"))?;

@@ -19,6 +19,7 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::Plaintext;
 use serde_json::json;
 
+pub use crate::reused_names::INVITED;
 pub use inviter::{InviteeSettings, Inviter, ParameterCheck};
 
 use super::Logins;
@@ -33,8 +34,6 @@ use crate::reused_names::Name;
 use crate::secrets::shares::{NewShare, Share, Shares};
 use crate::state::replica::request;
 
-/// The name of the group of all invited users, and of the enforcement that requires their second factor.
-pub const INVITED: &str = "invited-users";
 const METHOD_DEFAULT: &str = "userpass";
 const LIFETIME_DEFAULT: Seconds = Seconds::new(3 * 86_400);
 
@@ -120,6 +119,12 @@ impl Logins {
         if is_new_method {
             Name::AuthMount(mount.clone()).announce_taken(&self.replica, audit).await;
         }
+        // An owner's invitee has no policy with a personal path.
+        if matches!(inviter(&self.replica.view()), Ok(Inviter::Operator(_))) {
+            Name::Invitee { mount: mount.clone(), name: name.clone() }
+                .announce_taken(&self.replica, audit)
+                .await;
+        }
         Ok(Invited { name: name.to_string(), share })
     }
 }
@@ -201,8 +206,11 @@ impl<'a> Invitation<'a> {
         entity.new.groups.insert(group.new.id);
         entity.new.expires = false;
         commands.extend(assignments.command([group, entity], is_delegated)?);
-        let (link, share) =
-            Shares::new(replica.clone(), entropy.clone()).prepare(self.caller, &self.share)?;
+        let (link, share) = Shares::new(replica.clone(), entropy.clone()).prepare_link(
+            self.caller,
+            &self.share,
+            mount.accessor,
+        )?;
         commands.push(link);
         Ok((commands, (share, notices)))
     }

@@ -15,7 +15,7 @@ use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use hyperion_vault_core::policy::ADMIN_ROLE;
 use hyperion_vault_core::shell::ShellCommand;
 
-use super::{PARTIAL, warn};
+use super::warn;
 use crate::http_status::{DENIED, NOT_FOUND};
 use crate::output::{self, Format, printable, report_error, table};
 use crate::project::temporary::{lacks_route, with_upgrade_hint};
@@ -70,7 +70,7 @@ pub(super) struct Kept {
 
 #[derive(Args, Default)]
 pub(crate) struct EndKept {
-    /// Also end the grants, tokens and CI logins through which they keep the access, unless those give other access too
+    /// Also end the grants, tokens, CI logins and invitations through which they keep the access, unless those give other access too
     #[arg(long)]
     pub(crate) end_kept: bool,
 }
@@ -265,7 +265,7 @@ impl Loss {
         if !others.is_empty() {
             lines.push(printable(&format!("an admin must end this at its source: {}", others.join(", "))));
         }
-        lines.extend(found.partial.then(|| format!("warning: {PARTIAL}")));
+        lines.extend(found.partial.then(|| "warning: the list may be incomplete".to_owned()));
         lines
     }
 

@@ -139,6 +139,11 @@ fn describe_clean_up(report: &CleanUpReport) -> String {
 }
 
 pub(super) fn describe(name: &str, exposure: &ExposureReport) -> String {
+    describe_exposure(name, exposure, "run")
+}
+
+/// `next` introduces the command that confirms values.
+pub(in crate::admin) fn describe_exposure(name: &str, exposure: &ExposureReport, next: &str) -> String {
     let mut lines = vec![headline(exposure).to_owned()];
     lines.extend(describe_items(exposure));
     // The table of items already has the unchanged ones.
@@ -147,7 +152,7 @@ pub(super) fn describe(name: &str, exposure: &ExposureReport) -> String {
     lines.extend((!verdicts.is_empty()).then(|| format!("\n{}", verdict_table(&verdicts))));
     if verdicts.iter().any(|one| !one.settled && one.verdict != "elsewhere") {
         let command = ShellCommand::new("user confirm --all").operands([printable(name)]);
-        lines.push(format!("once you have checked them, run `{command}`"));
+        lines.push(format!("once you have checked them, {next} `{command}`"));
     }
     lines.extend(exposure.caveats.iter().map(|caveat| printable(&format!("note: {caveat}"))));
     lines.join("\n")

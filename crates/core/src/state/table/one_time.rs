@@ -11,6 +11,9 @@ use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
 use crate::usage::{Owner, Resource, charged_bytes};
 
+/// The creation path that marks a row as a share.
+pub const SHARE_PATH: &str = "v1/shares";
+
 const TOTALS: &[u8] = b"one-time answers";
 /// Small, because a row can exceed 1 MiB.
 const SCAN_PAGE_ROWS: usize = 32;
@@ -36,7 +39,7 @@ pub struct OneTimeResponse {
     /// The creator, for the audit log.
     #[n(6)]
     pub created_by: TokenText,
-    /// The accessor of the wrapped token or secret ID, if any.
+    /// The accessor of the wrapped token or secret ID, or of the auth method of an invitation.
     #[n(7)]
     pub wrapped_accessor: Option<Accessor>,
     /// Stored from feature level [`OWNERS_SINCE`](crate::state::OWNERS_SINCE) on.

@@ -57,7 +57,7 @@ async fn tokens_of_a_merged_entity_are_reviewed_and_end_with_their_descendants()
 
     let holders = async || get(&vault, "admin/access/holders?role=shop").await["subjects"].take();
     assert_eq!(texts(&holders().await, "/name"), ["other/king"]);
-    for (who, is_allowed) in [("person:king", true), ("ada", false), ("bob", false)] {
+    for (who, is_allowed) in [("person:king", true), ("ada", true), ("bob", false)] {
         let found = get(&vault, &format!("admin/access?who={who}&name=shop/db")).await["findings"].take();
         assert_eq!(texts(&found, "/subject/kind"), ["person"]);
         assert_eq!(found[0]["allowed"], is_allowed, "{who}");

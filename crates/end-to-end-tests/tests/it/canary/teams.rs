@@ -49,6 +49,7 @@ pub(super) async fn projects(run: &mut Run) {
     for path in ["", "/store", "/store/access", "/store/readers", "/store/audit", "/store/problems"] {
         get(run, &format!("projects{path}")).await;
     }
+    get(run, "projects/store/seen?person=bob").await;
     post(run, "projects/store/revoke", json!({"name": "web"}), 204).await;
     post(run, "projects/store/rename", json!({"to": "market"}), 200).await;
     get(run, "renames/secret/market").await;

@@ -3,7 +3,7 @@
 use super::Access;
 
 /// The required authorization for every route.
-pub(super) const TABLE: [(&str, Access); 111] = [
+pub(super) const TABLE: [(&str, Access); 117] = [
     ("POST /v1/secrets", Access::Rule),
     ("GET /v1/secrets", Access::Token),
     ("GET /v1/secrets/{name}", Access::Reader),
@@ -54,6 +54,7 @@ pub(super) const TABLE: [(&str, Access); 111] = [
     ("POST /v1/admin/projects/{name}/tokens", Access::Admin),
     ("POST /v1/admin/projects/{name}/revoke", Access::Admin),
     ("GET /v1/admin/projects/{name}/readers", Access::Admin),
+    ("GET /v1/admin/projects/{name}/seen", Access::Admin),
     ("GET /v1/admin/projects/{name}/audit", Access::Admin),
     ("GET /v1/admin/projects/{name}/problems", Access::Admin),
     ("GET /v1/admin/problems", Access::Admin),
@@ -73,11 +74,15 @@ pub(super) const TABLE: [(&str, Access); 111] = [
     ("GET /v1/tokens/{name}", Access::Admin),
     ("GET /v1/admin/groups", Access::Admin),
     ("DELETE /v1/tokens/{name}", Access::Admin),
+    ("POST /v1/admin/tokens/lookup", Access::Admin),
+    ("POST /v1/admin/tokens/revoke", Access::Admin),
     ("GET /v1/backup", Access::Admin),
     ("GET /v1/backup/scheduled", Access::Admin),
     ("POST /v1/restore", Access::Admin),
     ("GET /v1/admin/audit", Access::Admin),
     ("GET /v1/admin/audit/search", Access::Admin),
+    ("GET /v1/admin/audit/range", Access::Admin),
+    ("GET /v1/admin/audit/lines", Access::Admin),
     ("GET /v1/admin/audit/status", Access::Admin),
     ("GET /v1/admin/audit/heads", Access::Admin),
     ("GET /v1/admin/notifications", Access::Admin),
@@ -90,6 +95,7 @@ pub(super) const TABLE: [(&str, Access); 111] = [
     ("GET /v1/admin/renames/{name}", Access::Token),
     ("PATCH /v1/admin/projects/{name}", Access::Admin),
     ("POST /v1/admin/projects/{name}/layers", Access::Admin),
+    ("POST /v1/admin/projects/{name}/settings", Access::Admin),
     ("POST /v1/admin/projects/{name}/rename", Access::Admin),
     ("POST /v1/admin/projects/{name}/delete", Access::Admin),
     ("GET /v1/admin/lockouts", Access::Admin),

@@ -102,6 +102,12 @@ async fn temporary_access_is_given_reviewed_and_ended() {
     tab.open(&grant).await.press("end", &[]).await.shows("owning the project shop");
     assert!(!reads(&vault, &ada, "shop/blue").await);
     tab.open(&grant).await.shows("shop/blue v1").shows(", ended").lacks("shop/green");
+    tab.open(&format!("{SHOP}&do=seen"))
+        .await
+        .press("save", &[("name", "nobody")])
+        .await
+        .expect(400, "No such person");
+    tab.press("save", &[("name", "ada")]).await.shows("Values that they have seen");
 }
 
 #[tokio::test]
@@ -134,7 +140,9 @@ async fn forms_that_take_a_right_offer_to_end_the_rest() {
     }
     admin.shows("the role bank-blue of the login userpass/ada");
     tick(admin.open("/ui/auth-entry?method=userpass&name=ada").await, "roles", "bank-blue", false);
-    let tokens = end(admin.press("save", &[]).await.shows("tokens from earlier logins"));
+    admin.press("save", &[]).await.shows("stops the renewal");
+    let next = admin.html.split('"').find(|part| part.starts_with("/ui/kept")).unwrap().replace("&#38;", "&");
+    let tokens = end(admin.open(&next).await.shows("tokens from earlier logins"));
     admin.press(&tokens, &[]).await;
     assert!(!reads(&vault, &ada, "bank/blue").await);
 }
@@ -149,6 +157,14 @@ async fn owner_manages_environments_access_and_tokens() {
     tab.open(SHOP).await.lacks("Delete project").lacks(">Variables<");
     confirm(&mut tab, &format!("{SHOP}&do=new-environment"), &[("name", "red")]).await;
     confirm(&mut tab, &format!("{SHOP}&do=rename&environment=red"), &[("name", "pink")]).await;
+    variables(&vault, "shop/pink", 200).await;
+    // The name passes to a new environment while the preview is open.
+    tab.open(&format!("{SHOP}&do=delete&environment=pink")).await;
+    vault.expect(Method::POST, "/v1/admin/projects/shop/delete", json!({"environment": "pink"}), 200).await;
+    vault
+        .expect(Method::PUT, "/v1/admin/projects/shop", json!({"environments": [{"name": "pink"}]}), 200)
+        .await;
+    tab.press("save", &[]).await.expect(400, "plan has changed");
     variables(&vault, "shop/pink", 200).await;
     confirm(&mut tab, &format!("{SHOP}&do=delete&environment=pink"), &[]).await;
     variables(&vault, "shop/pink", 404).await;

@@ -96,11 +96,15 @@ impl<'a> Losses<'a> {
         Ok(questions)
     }
 
-    async fn kept(&self, ui: &WebUi) -> Result<Kept, AppError> {
+    async fn kept(&self, ui: &WebUi, is_after_change: bool) -> Result<Kept, AppError> {
         let mut all = Kept { is_partial: self.holders.len() > QUESTIONS_MAX, ..Kept::default() };
         let mut is_answered = false;
         for (grantee, taken) in self.questions()? {
-            let Some(found) = answer(ui, &grantee, &taken).await? else { continue };
+            let found = match is_after_change {
+                true => ui.owners.kept_after_change(&grantee, &taken).await,
+                false => ui.owners.kept(Some(&grantee), &taken).await,
+            };
+            let Some(found) = if_known(found)? else { continue };
             all.items.extend(found.items);
             all.is_partial |= found.is_partial;
             is_answered = true;
@@ -110,8 +114,8 @@ impl<'a> Losses<'a> {
 }
 
 /// Returns `None` for an unknown name, such as that of a role that was deleted earlier.
-async fn answer(ui: &WebUi, grantee: &Grantee, taken: &Taken<'_>) -> Result<Option<Kept>, AppError> {
-    match Box::pin(ui.owners.kept(Some(grantee), taken)).await {
+fn if_known(found: Result<Kept, AppError>) -> Result<Option<Kept>, AppError> {
+    match found {
         Err(AppError::NotFound(_)) => Ok(None),
         found => found.map(Some),
     }
@@ -153,7 +157,7 @@ pub(super) async fn address_if_any(
 ) -> Option<String> {
     let query = Vec::from_iter(query.iter().take(PARAMETERS_MAX).map(|(key, value)| (*key, value.as_str())));
     let found = match Losses::parse(ui, user, &query) {
-        Ok(losses) => losses.kept(ui).await,
+        Ok(losses) => losses.kept(ui, true).await,
         Err(error) => Err(error),
     };
     match found {
@@ -170,7 +174,7 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let parsed = Form::parse(call.raw_query())?;
     let query = Vec::from_iter(parsed.fields());
-    let found = Losses::parse(ui, &user, &query)?.kept(ui).await?;
+    let found = Losses::parse(ui, &user, &query)?.kept(ui, false).await?;
     let parent = match parsed.button("path") {
         Some(path) => Link::new(path, links::address("project", &[("path", path), ("show", "access")])),
         None => Link::new("Access", links::address("access", &[])),
@@ -180,10 +184,9 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     page.links.push(done);
     page.actions.extend(end_all(&found.items));
     if found.is_partial {
-        page.blocks
-            .push(Block::Warning("There were too many people or tokens to examine all of them.".to_owned()));
+        page.blocks.push(Block::Warning("The list may be incomplete.".to_owned()));
     }
-    let has_actions = found.items.iter().any(|item| item.is_endable);
+    let has_actions = found.items.iter().any(|item| item.is_endable());
     let columns: &[&str] = match has_actions {
         true => &["Name", "Still has", "Through", "Action"],
         false => &["Name", "Still has", "Through"],
@@ -192,7 +195,11 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
         title: "Other ways to the same access",
         columns,
         rows: found.items.iter().map(|item| row(item, has_actions)).collect(),
-        empty: "No grant, group or login gives them this access.",
+        empty: if found.is_partial {
+            "None was found."
+        } else {
+            "No grant, group or login gives them this access."
+        },
         links: Vec::new(),
     }));
     page.blocks.extend(notices::take());
@@ -211,7 +218,7 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     call.audit.set_action(Action::IdentityWrite, 303);
     let mut chosen = BTreeSet::from_iter(form.words("end"));
     for (grantee, taken) in losses.questions()? {
-        let items = answer(ui, &grantee, &taken).await?.unwrap_or_default().items;
+        let items = if_known(ui.owners.kept(Some(&grantee), &taken).await)?.unwrap_or_default().items;
         let ids = Vec::from_iter(items.into_iter().map(|item| item.id).filter(|id| chosen.remove(id)));
         if !ids.is_empty() {
             Box::pin(ui.owners.end_kept(Some(&grantee), &taken, &ids, &mut call.audit)).await?;
@@ -229,7 +236,7 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
 }
 
 fn end_all(items: &[KeptItem]) -> Option<Confirmed> {
-    let confined = items.iter().filter(|item| item.is_endable && !item.is_wider());
+    let confined = items.iter().filter(|item| item.is_endable() && !item.is_wider());
     let ids = Vec::from_iter(confined.map(|item| item.id.as_str()));
     (ids.len() > 1).then(|| Confirmed {
         label: "End what gives only this access",
@@ -243,12 +250,12 @@ fn end_all(items: &[KeptItem]) -> Option<Confirmed> {
 }
 
 fn row(item: &KeptItem, has_actions: bool) -> Row {
-    let note = if item.is_endable { "" } else { " (an admin must end this at its source)" };
+    let note = if item.is_endable() { "" } else { " (an admin must end this at its source)" };
     let consequence = match item.is_wider() {
         true => "This may change their other access too.",
         false => "Whatever relies on it stops working at once.",
     };
-    let action = item.is_endable.then(|| Confirmed {
+    let action = item.is_endable().then(|| Confirmed {
         label: "End",
         name: "end",
         value: item.id.clone(),

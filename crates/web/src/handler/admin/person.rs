@@ -160,11 +160,13 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
         offboarding::clean_up(ui, &user, (&person, &form), &mut page, call).await?;
         return page.respond(call);
     }
-    let is_disabled = form.button("enable").is_none();
-    if !is_disabled {
+    let done = if form.button("enable").is_some() {
         call.audit.set_action(Action::PersonEnable, 303);
-    }
-    ui.people.set_disabled(&user.principal, &person, is_disabled, &mut call.audit).await?;
-    let done = if is_disabled { NoticeKind::Disabled } else { NoticeKind::Enabled };
+        ui.people.enable(&user.principal, &person, &mut call.audit).await?;
+        NoticeKind::Enabled
+    } else {
+        ui.people.set_disabled(&user.principal, &person, true, &mut call.audit).await?;
+        NoticeKind::Disabled
+    };
     ui.redirect_with_notice(call, &Notice::new(done, person.label()), &page.address)
 }

@@ -9,6 +9,7 @@ pub(crate) mod lifecycle;
 mod machines;
 mod members;
 mod overview;
+mod seen;
 mod temporary;
 
 use std::collections::BTreeMap;
@@ -90,6 +91,7 @@ async fn respond(ui: &WebUi, user: &User, form: Option<&Form>, call: &mut Call) 
         "access" => members::set_access(&request, call).await,
         "temporary" => temporary::give(&request, call).await,
         "grant" => temporary::show(&request, call).await,
+        "seen" => seen::show(&request, call).await,
         "invite" => members::invite(&request, call).await,
         "login" => machines::add_login(&request, call).await,
         "token" => machines::issue_token(&request, call).await,

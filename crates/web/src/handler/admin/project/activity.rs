@@ -14,6 +14,7 @@ use crate::view::{
 
 pub(super) async fn readers(request: &Request<'_>, page: &mut AdminPage) -> Result<(), AppError> {
     let found = request.ui.people.project_readers(&request.permit).await?;
+    page.links.push(request.link(super::seen::TITLE, &[("do", "seen")]));
     let gaps = found.gaps.iter().map(|gap| Block::Warning(format!("Readers may be missing, because {gap}.")));
     page.blocks.extend(gaps.chain(uses::acknowledged(&found.acknowledged_gaps)));
     let mut table = uses::readers_table(page, &found.items, request.query.button("from"));

@@ -1,0 +1,65 @@
+//! The part of a person's exposure that a project's owners may see: the project's secrets and its layers.
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::policy::{Action, Principal, ProjectPermit};
+use hyperion_vault_core::project::Place as ProjectPlace;
+use hyperion_vault_core::time::Timestamp;
+
+use super::People;
+use super::disclosures::with_doubtful;
+use super::exposure::{Exposure, Place, State};
+use crate::review::only;
+
+impl People {
+    /// Returns the person's name, and the secrets of the project and its layers that they have seen. Deleted secrets
+    /// count only from `since`, because earlier ones may have belonged to another project of this name.
+    ///
+    /// The comparison neither decrypts nor follows anything else. Otherwise an owner could test a guess of an outside
+    /// value by storing it in the project.
+    pub async fn seen_in_project(
+        &self,
+        permit: &ProjectPermit,
+        name: &str,
+        since: Option<Timestamp>,
+    ) -> Result<(String, Exposure), AppError> {
+        let people = Box::pin(self.find_all(name)).await?;
+        let person = only(people, name)?.ok_or(AppError::NotFound("no such person"))?;
+        let places = self.places_of(permit)?;
+        let mount = &permit.caller().mount;
+        // An owner can give themselves this access in any case.
+        let acl = self.review.acl_of_places(mount, &places, Action::Read)?;
+        let reader = Principal { acl, ..permit.caller().clone() };
+        let contains = |path: &str| {
+            let name =
+                FullPath::parse(path).ok().and_then(|path| mount.name(path.within(mount.path())?).ok());
+            name.is_some_and(|name| places.iter().any(|place| place.contains(&name)))
+        };
+        let evidence = self.evidence(&self.stored_names(&person)?).await?;
+        let certain = Box::pin(self.known_secrets(&reader, &evidence, &evidence.certain, &contains)).await?;
+        let doubtful =
+            Box::pin(self.known_secrets(&reader, &evidence, &evidence.doubtful, &contains)).await?;
+        let (mut items, findings) = with_doubtful(certain, doubtful);
+        items.retain(|item| item.state != State::Missing || since.is_none_or(|since| since <= item.at));
+        let mut exposure = Exposure::new(items, findings, &evidence);
+        let is_inside = |place: &Place| matches!(place, Place::Secret { .. }) && contains(&place.id());
+        exposure.items.retain(|item| is_inside(&item.place));
+        exposure.findings.retain(|finding| is_inside(&finding.place));
+        exposure.doubts.extend(person.doubts.iter().map(|doubt| format!("{doubt}; try again later")));
+        Ok((person.label().to_owned(), exposure))
+    }
+
+    fn places_of(&self, permit: &ProjectPermit) -> Result<Vec<ProjectPlace>, AppError> {
+        let view = self.replica.view();
+        let project = self.projects.record(&view, permit)?;
+        let mut places = vec![ProjectPlace { path: project.folder.clone(), is_folder: true }];
+        for environment in &project.environments {
+            for layer in self.projects.reach(&view, &project, environment)?.layers {
+                if !places.iter().any(|known| known.contains(&layer.path)) {
+                    places.push(layer);
+                }
+            }
+        }
+        Ok(places)
+    }
+}

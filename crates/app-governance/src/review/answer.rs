@@ -1,0 +1,108 @@
+//! Answers a question for a person from their routes. `check` and `who_can` both use it, and so cannot disagree.
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::policy::{Attempt, Decision, Operation};
+use hyperion_vault_core::project::Project;
+
+use super::routes::{Gives, Made, Route, Rules, Source, Sources, routes};
+use super::{AccessReview, Finding, Question, Reason, Subject, Verdict};
+
+const GAPS: &str = "the access record is incomplete, so they may have created further tokens or invitations";
+
+/// A question, with the projects that its answers depend on.
+pub(super) struct Asked<'a> {
+    pub question: &'a Question,
+    pub projects: &'a [Project],
+    /// See [`AccessReview::projects_of`].
+    pub giving: &'a [Project],
+}
+
+pub(super) struct Answer {
+    /// It is allowed if one of their logins is. The other routes are notes.
+    pub finding: Finding,
+    /// The note that says that they can give themselves the access now.
+    pub ownership: Option<Reason>,
+}
+
+impl AccessReview {
+    /// Answers for `subject`, whose linked logins are `linked`.
+    pub(super) fn answer(
+        &self,
+        subject: &Subject,
+        linked: &[&Subject],
+        made: Option<&Made>,
+        asked: &Asked<'_>,
+    ) -> Result<Answer, AppError> {
+        let logins = [&[subject], linked].concat();
+        let all = routes(&logins, Sources { projects: asked.projects, made, without: &[] });
+        let mut finding = self.decide(subject.clone(), asked.question)?;
+        for &login in linked {
+            if !finding.is_allowed && self.allowing(login, asked.question)?.is_some() {
+                let through = note(format!("their linked login {} has this access", login.label()));
+                let theirs = self.decide(login.clone(), asked.question)?.reasons;
+                finding.reasons = [vec![through], theirs].concat();
+                finding.is_allowed = true;
+            }
+        }
+        let mut rules = Rules::new(self, asked.projects);
+        let mut ownership = None;
+        for route in &all {
+            let is_ownership = matches!(route.source, Source::Ownership(..));
+            // The decision has covered the roles and policies that are in effect.
+            let is_decided = finding.is_allowed || (route.grant().is_some() && !route.is_suspended());
+            if (is_ownership || !is_decided) && rules.of(route)?.iter().any(|gives| asked.is_given(gives)) {
+                let reason = note(asked.describe(route));
+                if is_ownership && !route.is_suspended() {
+                    ownership.get_or_insert_with(|| reason.clone());
+                }
+                if !finding.reasons.contains(&reason) {
+                    finding.reasons.push(reason);
+                }
+            }
+        }
+        if !finding.is_allowed && made.is_some_and(|made| made.has_gaps) {
+            finding.reasons.push(note(GAPS.to_owned()));
+        }
+        Ok(Answer { finding, ownership })
+    }
+}
+
+impl Asked<'_> {
+    fn is_given(&self, gives: &Gives<'_>) -> bool {
+        let question = self.question;
+        match gives {
+            Gives::Requests { own, combined, .. } => {
+                [own, combined].into_iter().all(|acl| question.decide(acl) != Decision::Denied)
+            }
+            Gives::Project(project) => self.giving.iter().any(|giving| giving.id == project.id),
+            Gives::Value(wrapped) => question.attempts.iter().any(|attempt| {
+                matches!(attempt, Attempt::Secret { operation: Operation::Read, .. })
+                    && wrapped.is_none_or(|wrapped| attempt.paths().iter().any(|path| path == wrapped))
+            }),
+        }
+    }
+
+    fn describe(&self, route: &Route<'_>) -> String {
+        let text = match &route.source {
+            Source::Ownership(project, _) => {
+                let is_own = self.giving.first().is_some_and(|own| own.id == project.id);
+                let shared = if is_own { "" } else { ", with which this is shared" };
+                format!("owns the project {}{shared}, and can give anyone access to it", project.folder)
+            }
+            Source::OneTime(_) => format!("may get its value through {}", route.describe()),
+            Source::Login(_)
+            | Source::Tokens(_)
+            | Source::Assigned(_)
+            | Source::Temporary(_)
+            | Source::Group { .. }
+            | Source::Credential(..)
+            | Source::Token(_)
+            | Source::Invitation(_) => format!("can get this access through {}", route.describe()),
+        };
+        if route.is_suspended() { format!("once enabled again, {text}") } else { text }
+    }
+}
+
+pub(super) fn note(text: String) -> Reason {
+    Reason { verdict: Verdict::Note, grant: None, text }
+}

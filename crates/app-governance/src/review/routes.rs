@@ -1,0 +1,253 @@
+//! Lists every route by which someone has access, or can get it back.
+//!
+//! Reports filter and word this list, and find no routes themselves. It grants nothing: `gives.rs` asks the ACL what
+//! each route is good for.
+
+mod describe;
+mod ending;
+mod gives;
+mod logins;
+mod made;
+mod summary;
+
+use std::collections::BTreeSet;
+
+use hyperion_vault_app::access::ownership::is_owner;
+use hyperion_vault_core::identity::{Identity, IdentityId, ResolvedEntity, TemporaryGrant};
+use hyperion_vault_core::project::Project;
+use hyperion_vault_core::time::Timestamp;
+
+pub(crate) use ending::Ending;
+pub(super) use gives::{Gives, Rules};
+pub(super) use logins::linked_by_entity;
+pub(crate) use made::{Made, MadeCredential, OneTime, Records};
+
+use super::subject::Rights;
+use super::{Grant, Subject, SubjectKind};
+
+pub(crate) struct Route<'a> {
+    /// One login of a person, or any other subject.
+    pub holder: &'a Subject,
+    pub source: Source<'a>,
+    /// For a role or policy, all rights of the token that has it. Another of them may deny what it allows.
+    token: Option<&'a Rights>,
+}
+
+pub(crate) enum Source<'a> {
+    /// In the holder's user, login role or group mapping.
+    Login(Grant),
+    /// Only in tokens from earlier logins.
+    Tokens(Grant),
+    /// In the holder's entity or group.
+    Assigned(Grant),
+    Temporary(&'a TemporaryGrant),
+    Group {
+        membership: Membership<'a>,
+        grant: Grant,
+        /// Set if the group has only a temporary grant.
+        ends_at: Option<Timestamp>,
+    },
+    /// An owner can give themselves the project, and whatever is shared with it.
+    Ownership(&'a Project, Option<Membership<'a>>),
+    /// A token or CI login that they created in a project.
+    Credential(&'a Project, &'a MadeCredential),
+    /// An independent token that they created outside a project.
+    Token(&'a Subject),
+    /// The user whom they invited, and who has no password yet. They may have kept the link.
+    Invitation(&'a Subject),
+    /// An unopened share or wrapped response that they created.
+    OneTime(&'a OneTime),
+}
+
+/// The holder is in the group `direct`, which is `giver` or belongs to it.
+#[derive(Clone, Copy)]
+pub(crate) struct Membership<'a> {
+    pub direct: &'a Identity,
+    pub giver: &'a Identity,
+}
+
+/// What routes depend on besides the logins. The default leaves only roles and policies.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Sources<'a> {
+    pub projects: &'a [Project],
+    pub made: Option<&'a Made>,
+    /// The groups to treat as deleted.
+    pub without: &'a [IdentityId],
+}
+
+/// Returns the routes of one subject, or of all linked logins of a person. A route is repeated for each token that has it.
+pub(crate) fn routes<'a>(logins: &[&'a Subject], sources: Sources<'a>) -> Vec<Route<'a>> {
+    let mut found = Vec::new();
+    for &holder in logins {
+        for rights in &holder.rights {
+            let held = grants(holder, rights, sources.without).into_iter();
+            found.extend(held.map(|source| Route { holder, source, token: Some(rights) }));
+        }
+        found.extend(ownerships(holder, sources).into_iter().map(|source| Route {
+            holder,
+            source,
+            token: None,
+        }));
+    }
+    if let Some((&holder, made)) = logins.first().zip(sources.made) {
+        let credentials = made.credentials.iter().filter_map(|credential| {
+            let project = sources.projects.iter().find(|project| project.id == credential.project)?;
+            Some(Source::Credential(project, credential))
+        });
+        let all = credentials
+            .chain(made.tokens.iter().map(Source::Token))
+            .chain(made.invitees.iter().map(Source::Invitation))
+            .chain(made.one_time.iter().map(Source::OneTime));
+        found.extend(all.map(|source| Route { holder, source, token: None }));
+    }
+    found
+}
+
+impl Route<'_> {
+    /// The role or policy that the holder has by this route.
+    pub(crate) fn grant(&self) -> Option<Grant> {
+        match &self.source {
+            Source::Login(grant)
+            | Source::Tokens(grant)
+            | Source::Assigned(grant)
+            | Source::Group { grant, .. } => Some(grant.clone()),
+            Source::Temporary(grant) => Some(Grant::Role(grant.role.clone())),
+            Source::Ownership(..)
+            | Source::Credential(..)
+            | Source::Token(_)
+            | Source::Invitation(_)
+            | Source::OneTime(_) => None,
+        }
+    }
+
+    /// When it ends by itself, if that is certain.
+    pub(crate) fn ends_at(&self) -> Option<Timestamp> {
+        match &self.source {
+            Source::Temporary(grant) => Some(grant.ends_at),
+            Source::Group { ends_at, .. } => *ends_at,
+            Source::Credential(_, credential) => credential.expires_at,
+            Source::Token(token) => token.rights.first()?.named.as_ref()?.expires_at,
+            Source::OneTime(value) => Some(value.expires_at),
+            // Whoever opens the link of an invitation as a share can put its content into a new one.
+            Source::Invitation(_)
+            | Source::Login(_)
+            | Source::Tokens(_)
+            | Source::Assigned(_)
+            | Source::Ownership(..) => None,
+        }
+    }
+
+    /// Whether it works only once a disabled person is enabled again.
+    pub(crate) fn is_suspended(&self) -> bool {
+        match &self.source {
+            Source::Login(_)
+            | Source::Tokens(_)
+            | Source::Assigned(_)
+            | Source::Temporary(_)
+            | Source::Group { .. } => self.token.is_some_and(Rights::is_disabled),
+            Source::Ownership(..) => self.holder.is_disabled(),
+            Source::Token(subject) | Source::Invitation(subject) => subject.is_disabled(),
+            Source::Credential(..) | Source::OneTime(_) => false,
+        }
+    }
+
+    /// The group through which the holder has it.
+    pub(crate) fn membership(&self) -> Option<Membership<'_>> {
+        match &self.source {
+            Source::Group { membership, .. } => Some(*membership),
+            Source::Ownership(_, membership) => *membership,
+            Source::Login(_)
+            | Source::Tokens(_)
+            | Source::Assigned(_)
+            | Source::Temporary(_)
+            | Source::Credential(..)
+            | Source::Token(_)
+            | Source::Invitation(_)
+            | Source::OneTime(_) => None,
+        }
+    }
+}
+
+/// Returns each role and policy of one token, with where it comes from.
+fn grants<'a>(holder: &'a Subject, rights: &'a Rights, without: &[IdentityId]) -> Vec<Source<'a>> {
+    let next_login = holder.rights.first().map(token_grants).unwrap_or_default();
+    let of_token =
+        |grant| if next_login.contains(&grant) { Source::Login(grant) } else { Source::Tokens(grant) };
+    let mut found = Vec::from_iter(token_grants(rights).into_iter().map(of_token));
+    let Some(resolved) = rights.entity.as_deref() else { return found };
+    let record = own_record(holder, resolved);
+    found.extend(lasting_grants(record).map(Source::Assigned));
+    found.extend(in_force(record, rights).map(Source::Temporary));
+    for membership in memberships(record, resolved, without) {
+        let lasting = lasting_grants(membership.giver).map(|grant| (grant, None));
+        let temporary = in_force(membership.giver, rights)
+            .map(|grant| (Grant::Role(grant.role.clone()), Some(grant.ends_at)));
+        found.extend(lasting.chain(temporary).map(|(grant, ends_at)| Source::Group {
+            membership,
+            grant,
+            ends_at,
+        }));
+    }
+    found
+}
+
+fn ownerships<'a>(holder: &'a Subject, sources: Sources<'a>) -> Vec<Source<'a>> {
+    let Some(resolved) = holder.entity().filter(|_| !sources.projects.is_empty()) else { return Vec::new() };
+    let record = own_record(holder, resolved);
+    let memberships = memberships(record, resolved, sources.without);
+    let mut found = Vec::new();
+    for project in sources.projects {
+        found.extend(is_owner(project, record).then_some(Source::Ownership(project, None)));
+        let owning = memberships.iter().filter(|membership| is_owner(project, membership.giver));
+        found.extend(owning.map(|membership| Source::Ownership(project, Some(*membership))));
+    }
+    found
+}
+
+/// A group is reviewed as a blank member, so its own record is among that member's groups.
+fn own_record<'a>(holder: &'a Subject, resolved: &'a ResolvedEntity) -> &'a Identity {
+    holder.record().filter(|_| holder.kind == SubjectKind::Group).unwrap_or(&resolved.entity)
+}
+
+/// Pairs each direct group of `member` with itself, and with every group that it belongs to.
+fn memberships<'a>(
+    member: &Identity,
+    resolved: &'a ResolvedEntity,
+    without: &[IdentityId],
+) -> Vec<Membership<'a>> {
+    let groups = &resolved.groups;
+    // The ACL uses every resolved group, so one that no other leads to counts as direct.
+    let is_direct = |group: &&Identity| {
+        member.groups.contains(&group.id)
+            || (group.id != member.id && groups.iter().all(|other| !other.groups.contains(&group.id)))
+    };
+    let mut found = Vec::new();
+    for direct in groups.iter().filter(is_direct) {
+        let mut seen = BTreeSet::from_iter(without.iter().copied());
+        let mut pending = vec![direct];
+        while let Some(giver) = pending.pop() {
+            if seen.insert(giver.id) {
+                found.push(Membership { direct, giver });
+                pending.extend(
+                    giver.groups.iter().filter_map(|id| groups.iter().find(|parent| parent.id == *id)),
+                );
+            }
+        }
+    }
+    found
+}
+
+fn token_grants(rights: &Rights) -> Vec<Grant> {
+    let policies = rights.policies.iter().cloned().map(Grant::Policy);
+    rights.roles.iter().cloned().map(Grant::Role).chain(policies).collect()
+}
+
+/// The `root` policy has no effect in an entity or group.
+fn lasting_grants(record: &Identity) -> impl Iterator<Item = Grant> {
+    let policies = record.policies.iter().filter(|name| !name.is_root()).cloned().map(Grant::Policy);
+    record.roles().iter().cloned().map(Grant::Role).chain(policies)
+}
+
+fn in_force<'a>(record: &'a Identity, rights: &'a Rights) -> impl Iterator<Item = &'a TemporaryGrant> {
+    record.temporary_grants().iter().filter(|grant| rights.temporary.contains(grant))
+}

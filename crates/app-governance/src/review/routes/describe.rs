@@ -1,0 +1,57 @@
+//! Names a route for people.
+
+use hyperion_vault_api::time::rfc3339;
+use hyperion_vault_core::project_credential::CredentialRow;
+
+use super::{Membership, Route, Source};
+use crate::review::Grant;
+use crate::review::temporary::terms;
+
+impl Route<'_> {
+    /// Returns a noun phrase that can follow "through". Routes that end together have the same one.
+    pub(crate) fn describe(&self) -> String {
+        let named = |grant: &Grant| format!("the {} {}", grant.kind().as_str(), grant.name());
+        match &self.source {
+            Source::Login(grant) if self.holder.login_kind().is_some() => {
+                format!("{} of the login {}", named(grant), self.holder.name)
+            }
+            Source::Login(grant) => format!("{} of their login role or a mapping", named(grant)),
+            Source::Tokens(grant) => format!("tokens from earlier logins, which have {}", named(grant)),
+            Source::Assigned(grant) => format!("a grant of {}", named(grant)),
+            Source::Temporary(grant) => {
+                format!("a temporary grant of the role {} {}", grant.role, terms(grant))
+            }
+            Source::Group { membership, .. } | Source::Ownership(_, Some(membership)) => {
+                membership.describe()
+            }
+            Source::Ownership(project, None) => format!("owning the project {}", project.folder),
+            Source::Credential(project, made) => {
+                let kind = match made.credential.row {
+                    CredentialRow::Token(_) => "token",
+                    CredentialRow::LoginRole { .. } => "CI login",
+                };
+                format!("the {kind} {} that they created in {}", made.credential.name, project.folder)
+            }
+            Source::Token(token) => format!("the token {} that they created", token.name),
+            Source::Invitation(user) => format!("the open invitation of {} that they issued", user.name),
+            Source::OneTime(value) => {
+                let name = match &value.wrapped_path {
+                    Some(path) => format!("wrapped response {} from {path}", value.accessor),
+                    None => format!("share {}", value.accessor),
+                };
+                format!("the {name} that they created, until {}", rfc3339(value.expires_at))
+            }
+        }
+    }
+}
+
+impl Membership<'_> {
+    fn describe(self) -> String {
+        let Membership { direct, giver } = self;
+        let place = if direct.is_external { " at the identity provider" } else { "" };
+        match direct.id == giver.id {
+            true => format!("the group {}{place}", giver.name),
+            false => format!("the group {}{place}, which is in {}", direct.name, giver.name),
+        }
+    }
+}

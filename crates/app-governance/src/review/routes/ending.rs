@@ -1,0 +1,71 @@
+//! Says how the vault can end a route.
+
+use hyperion_vault_core::auth::{AuthMethod, AuthName, SettingKind};
+use hyperion_vault_core::identity::IdentityId;
+use hyperion_vault_core::name::TokenName;
+use hyperion_vault_core::project::Project;
+use hyperion_vault_core::project_credential::ProjectCredential;
+use hyperion_vault_core::service_token::Accessor;
+use hyperion_vault_core::token::TokenFingerprint;
+
+use super::{Route, Source};
+use crate::review::{Grant, Subject, SubjectKind};
+
+pub(crate) enum Ending {
+    /// Takes it from the holder's user or group mapping, and revokes the tokens that have it.
+    EditLogin(Grant),
+    RevokeTokensWith(Grant),
+    Unassign(Grant),
+    EndTemporaryGrant(IdentityId),
+    LeaveGroup(IdentityId),
+    RemoveOwner(Box<Project>),
+    RevokeCredential(Box<Project>, Box<ProjectCredential>),
+    RevokeNamedToken(TokenName),
+    RevokeServiceToken(Accessor),
+    /// The auth method and the user.
+    EndInvitation(AuthName, AuthName),
+    RemoveOneTime(Accessor, TokenFingerprint),
+}
+
+impl Route<'_> {
+    /// Returns `None` if only a change to a shared login role or at the identity provider ends it.
+    pub(crate) fn ending(&self) -> Option<Ending> {
+        Some(match &self.source {
+            Source::Login(Grant::Policy(name)) if name.is_default() => return None,
+            Source::Login(grant) => self.holder.login_kind().map(|_| Ending::EditLogin(grant.clone()))?,
+            Source::Tokens(grant) => Ending::RevokeTokensWith(grant.clone()),
+            Source::Assigned(grant) => Ending::Unassign(grant.clone()),
+            Source::Temporary(grant) => Ending::EndTemporaryGrant(grant.id),
+            Source::Group { membership, .. } | Source::Ownership(_, Some(membership)) => {
+                (!membership.direct.is_external).then_some(Ending::LeaveGroup(membership.direct.id))?
+            }
+            Source::Ownership(project, None) => Ending::RemoveOwner(Box::new((*project).clone())),
+            Source::Credential(project, made) => {
+                Ending::RevokeCredential(Box::new((*project).clone()), Box::new(made.credential.clone()))
+            }
+            Source::Token(token) => {
+                let rights = token.rights.first()?;
+                match &rights.named {
+                    Some(named) => Ending::RevokeNamedToken(named.name.clone()),
+                    None => Ending::RevokeServiceToken(rights.session?),
+                }
+            }
+            Source::Invitation(user) => {
+                let (mount, _) = user.method.clone()?;
+                Ending::EndInvitation(mount, AuthName::parse(user.short_name()).ok()?)
+            }
+            Source::OneTime(value) => Ending::RemoveOneTime(value.accessor, value.fingerprint),
+        })
+    }
+}
+
+impl Subject {
+    /// Returns the auth method and the kind of the setting that belongs to this subject alone, if there is one.
+    pub(crate) fn login_kind(&self) -> Option<(&AuthName, SettingKind)> {
+        match (&self.method, self.kind) {
+            (Some((mount, _)), SubjectKind::Group) => Some((mount, SettingKind::Group)),
+            (Some((mount, AuthMethod::UserPass)), _) => Some((mount, SettingKind::User)),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Says what a route is good for, in terms that a report can compare with a request or with lost access.
+
+use std::sync::Arc;
+
+use hyperion_vault_app::access::ownership::BASE_POLICY;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::mounts::Resolved;
+use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::mount::KvVersion;
+use hyperion_vault_core::policy::Acl;
+use hyperion_vault_core::project::Project;
+use hyperion_vault_core::state::table::secrets;
+
+use super::{Route, Source, Sources, routes};
+use crate::review::reasons::alone;
+use crate::review::subject::Rights;
+use crate::review::{AccessReview, Grant};
+
+pub(in crate::review) enum Gives<'a> {
+    /// What both allow. `combined` also has the other rights of the same token.
+    Requests {
+        own: Arc<Acl>,
+        combined: Arc<Acl>,
+        /// Whether it is the policy that every login gets.
+        is_default: bool,
+    },
+    /// Any access to the project, and reading what is shared with it.
+    Project(&'a Project),
+    /// One response from this path of the Vault API. Without a path, it can be any value.
+    Value(Option<&'a str>),
+}
+
+/// Compiles the ACLs of routes.
+pub(in crate::review) struct Rules<'a> {
+    review: &'a AccessReview,
+    projects: &'a [Project],
+    /// The routes of one token follow each other.
+    last_token: Option<(&'a Rights, Option<Arc<Acl>>)>,
+}
+
+impl<'a> Rules<'a> {
+    pub(in crate::review) fn new(review: &'a AccessReview, projects: &'a [Project]) -> Rules<'a> {
+        Rules { review, projects, last_token: None }
+    }
+
+    /// A route gives nothing if a row that it depends on was altered.
+    pub(in crate::review) fn of(&mut self, route: &Route<'a>) -> Result<Vec<Gives<'a>>, AppError> {
+        let gives = match route.source {
+            Source::Login(_)
+            | Source::Tokens(_)
+            | Source::Assigned(_)
+            | Source::Temporary(_)
+            | Source::Group { .. } => self.of_grant(route)?,
+            Source::Ownership(project, _) => Some(Gives::Project(project)),
+            Source::Credential(_, made) => {
+                self.of_token(&Rights::of_grant(&Grant::Role(made.credential.role.clone())))?
+            }
+            Source::Token(token) => {
+                token.rights.first().map(|rights| self.of_token(rights)).transpose()?.flatten()
+            }
+            Source::Invitation(user) => {
+                let mut all = Vec::new();
+                for own in routes(&[user], Sources { projects: self.projects, ..Sources::default() }) {
+                    all.extend(self.of(&own)?);
+                }
+                return Ok(all);
+            }
+            Source::OneTime(value) => Some(Gives::Value(match value.wrapped_path.as_deref() {
+                Some(path) if self.names_content(path)? => Some(path),
+                Some(_) | None => None,
+            })),
+        };
+        Ok(Vec::from_iter(gives))
+    }
+
+    fn of_grant(&mut self, route: &Route<'a>) -> Result<Option<Gives<'a>>, AppError> {
+        let Some((grant, token)) = route.grant().zip(route.token) else { return Ok(None) };
+        let combined = match &self.last_token {
+            Some((last, acl)) if std::ptr::eq(*last, token) => acl.clone(),
+            Some(_) | None => self.review.acl(token)?,
+        };
+        self.last_token = Some((token, combined.clone()));
+        let is_default = matches!(&route.source, Source::Login(Grant::Policy(name)) if name.is_default() || name.as_str() == BASE_POLICY);
+        let own = self.review.acl(&alone(&grant, token))?;
+        Ok(own.zip(combined).map(|(own, combined)| Gives::Requests { own, combined, is_default }))
+    }
+
+    fn of_token(&self, rights: &Rights) -> Result<Option<Gives<'a>>, AppError> {
+        let acl = self.review.acl(rights)?;
+        Ok(acl.map(|own| Gives::Requests { combined: Arc::clone(&own), own, is_default: false }))
+    }
+
+    /// Whether the path of a wrapped response tells what is in it. It does not if the caller supplied the content, or
+    /// if the secret or its mount has moved since.
+    fn names_content(&self, path: &str) -> Result<bool, AppError> {
+        let Ok(full) = FullPath::parse(&format!("/{path}")) else { return Ok(false) };
+        let mounts = &self.review.questions.secret_mounts;
+        Ok(match mounts.resolve(&full)? {
+            Resolved::Kv { mount, name } => {
+                let mount = mounts.as_served(mount)?;
+                let name =
+                    if mount.version() == KvVersion::V2 { name.strip_prefix("data/") } else { Some(name) };
+                match name.and_then(|name| mount.name(name).ok()) {
+                    Some(name) => secrets::get(&*self.review.replica.view(), &name)?.is_some(),
+                    None => true,
+                }
+            }
+            Resolved::Engine { .. } => true,
+            Resolved::Unmounted => false,
+        })
+    }
+}

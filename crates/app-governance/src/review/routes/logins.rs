@@ -1,0 +1,70 @@
+//! Finds the linked logins of a person, each of which can have rights of its own.
+
+use std::collections::BTreeMap;
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::identity::IdentityId;
+
+use crate::review::{AccessReview, Directory, Scope, Subject, SubjectKind};
+
+impl AccessReview {
+    /// Returns the subject, followed by its linked logins. They are looked up unless `listed` has them.
+    pub(crate) fn with_linked(&self, listed: &Directory, subject: Subject) -> Result<Vec<Subject>, AppError> {
+        let Some(id) = subject.id.filter(|_| subject.kind == SubjectKind::Person) else {
+            return Ok(vec![subject]);
+        };
+        let mut logins =
+            Vec::from_iter(listed.subjects.iter().filter(|it| it.login_entity() == Some(id)).cloned());
+        // Someone who was renamed in their directory was not found by name.
+        if logins.is_empty() && subject.record().is_some_and(|record| record.aliases.len() > 1) {
+            logins = self.logins_of(id)?;
+        }
+        logins.retain(|other| other.method != subject.method);
+        logins.insert(0, subject);
+        Ok(logins)
+    }
+
+    /// Returns every login of an entity, with the rights of its existing tokens.
+    pub(crate) fn logins_of(&self, id: IdentityId) -> Result<Vec<Subject>, AppError> {
+        let is_own = |subject: &Subject| subject.login_entity() == Some(id);
+        let mut logins = self.load_named_and(Scope::Everything, &id.to_string(), &is_own)?.subjects;
+        logins.retain(is_own);
+        Ok(logins)
+    }
+
+    /// Replaces what a linked login of a directory got last time with what it would get now.
+    pub(in crate::review) async fn ask_directories(
+        &self,
+        listed: &Directory,
+        logins: &mut [Subject],
+    ) -> Result<(), AppError> {
+        for login in logins.iter_mut().skip(1) {
+            let path = login.method.as_ref().map(|(path, _)| path);
+            if self.questions.logins.directories()?.iter().any(|mounted| Some(mounted.name()) == path) {
+                let named = self.named(listed, &login.name, |it| it.kind == SubjectKind::Person).await?;
+                let mut found = named.subjects.into_iter();
+                if let Some(current) = found.find(|it| it.id == login.id && it.method == login.method) {
+                    *login = current;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Groups the logins among `subjects` by their entity.
+pub(in crate::review) fn linked_by_entity(subjects: &[Subject]) -> BTreeMap<IdentityId, Vec<&Subject>> {
+    let mut found = BTreeMap::<_, Vec<_>>::new();
+    for subject in subjects {
+        if let Some(id) = subject.login_entity() {
+            found.entry(id).or_default().push(subject);
+        }
+    }
+    found
+}
+
+impl Subject {
+    fn login_entity(&self) -> Option<IdentityId> {
+        self.id.filter(|_| self.kind != SubjectKind::Group && self.method.is_some())
+    }
+}
