@@ -14,8 +14,8 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use hyperion_vault_auth::{
-    Alias, AuthError, Credential, Declaration, Host, Method, Recheck, Request, Response, UNREADABLE_ACCOUNT,
-    Verb, Verified,
+    Alias, AuthError, Credential, Declaration, Host, Method, Occasion, Recheck, Request, Response,
+    UNREADABLE_ACCOUNT, Verb, Verified,
 };
 use hyperion_vault_core::auth::{MethodRole, UserMapping};
 use hyperion_vault_engine::CallOutcome;
@@ -147,6 +147,10 @@ impl Method for LdapMethod {
                 NEEDS_SERVICE_ACCOUNT => AuthError::not_admitted(UNREADABLE_ACCOUNT, reason),
                 _ => AuthError::not_admitted("directory account changed", reason),
             };
+            if login.occasion == Occasion::LinkedLogin {
+                let account = self.ask(host, &config, name, Goal::Check).await?.map_err(refused)?;
+                return verified(config, account).map(Some);
+            }
             let goal = Goal::Recheck(login.occasion, AtLogin::from_metadata(login.metadata));
             let account = self.ask(host, &config, name, goal).await?.map_err(refused)?;
             if !login

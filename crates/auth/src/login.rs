@@ -93,6 +93,8 @@ pub enum Occasion {
     SecondFactor,
     /// A lockout after wrong passwords does not count here, because anyone can cause one.
     Session,
+    /// The person uses another of their logins. The state of this account's password does not count.
+    LinkedLogin,
 }
 
 /// The `detail` of a refused [`Recheck`] if the account cannot be read without its credential.

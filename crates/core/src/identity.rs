@@ -7,6 +7,7 @@
 mod account;
 mod id;
 mod known;
+mod reported;
 mod temporary;
 
 use std::collections::BTreeSet;
@@ -16,6 +17,7 @@ use minicbor::{Decode, Encode};
 pub use account::{AccountId, DirectoryAccount, DirectoryId};
 pub use id::IdentityId;
 pub use known::{Ambiguous, Fit, Naming};
+pub use reported::{CONFIRMED_GROUPS_SINCE, UNCONFIRMED_MAX};
 pub use temporary::{TEMPORARY_SINCE, TemporaryGrant, TooManyGrants};
 
 use crate::auth::{AuthName, GuardedBytes, UserMapping};
@@ -159,7 +161,7 @@ impl Identity {
 
     /// Returns the MAC input for the record.
     pub fn mac_input(&self) -> Result<Vec<u8>, EncodeError> {
-        encode_after(grant::IDENTITY_LABEL, self)
+        encode_after(grant::IDENTITY_LABEL, &*self.signed_part())
     }
 
     #[must_use]
@@ -212,6 +214,12 @@ pub struct Alias {
     /// The user mapping of the latest login. It still applies after the account is renamed.
     #[n(12)]
     pub user_mapping: Option<AuthName>,
+    /// When the auth method last confirmed the entity's external groups. Not covered by the MAC.
+    #[n(13)]
+    pub confirmed_at: Option<Timestamp>,
+    /// The groups that give the entity's other logins nothing until they are confirmed again. Not covered by the MAC.
+    #[n(14)]
+    pub lapsed_groups: Option<Vec<IdentityId>>,
 }
 
 impl Alias {
@@ -232,6 +240,8 @@ impl Alias {
             account: None,
             reported_groups: None,
             user_mapping: None,
+            confirmed_at: None,
+            lapsed_groups: None,
         }
     }
 

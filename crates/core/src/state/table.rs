@@ -8,6 +8,7 @@ pub mod branch_keys;
 pub mod changes;
 pub mod cluster_settings;
 pub mod compaction;
+pub mod confirmations;
 pub mod credential_checks;
 pub(crate) mod cubbyhole_charges;
 pub mod deadlines;

@@ -2,10 +2,11 @@
 
 use minicbor::{Decode, Encode};
 
+use crate::identity::CONFIRMED_GROUPS_SINCE;
 use crate::state::feature_level::{TIMELINE_SINCE, supported};
 use crate::state::table::deleted_roles::{self, DELETED_ROLES_SINCE};
-use crate::state::table::meta;
 use crate::state::table::timeline::{self, Settled};
+use crate::state::table::{confirmations, meta};
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -31,6 +32,10 @@ impl RaiseFeatureLevel {
             if before < DELETED_ROLES_SINCE {
                 let now = meta::clock(rows)?;
                 deleted_roles::restart(rows, now)?;
+            }
+            if before < CONFIRMED_GROUPS_SINCE {
+                let now = meta::clock(rows)?;
+                confirmations::restart(rows, now)?;
             }
         }
         Ok(Effect::Done.outcome())

@@ -13,8 +13,8 @@ use crate::state::content::{self, ContentRecord};
 use crate::state::slot::{InSlot, OtherSlot};
 use crate::state::table::restore::{self, EndedRestore, Restore, RestoreId, Staging};
 use crate::state::table::{
-    bootstraps, changes, credential_checks, deleted_roles, ended_tokens, meta, revocations, rewrap, secrets,
-    tokens,
+    bootstraps, changes, confirmations, credential_checks, deleted_roles, ended_tokens, meta, revocations,
+    rewrap, secrets, tokens,
 };
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 use crate::time::Timestamp;
@@ -91,6 +91,7 @@ fn replace_all(
     caller.keep(rows)?;
     ended_tokens::remember_unstaged(rows)?;
     deleted_roles::restart(rows, now)?;
+    confirmations::restart(rows, now)?;
     let other = meta::active_slot(rows)?.other();
     meta::put_active_slot(rows, other)?;
     mark_rewrap_incomplete(rows)?;

@@ -2,7 +2,9 @@
 
 use super::{Level, levels, since};
 use crate::auth::SecretIdGrant;
-use crate::identity::{Alias, Identity, MANY_ROLES_SINCE, PEOPLE_SINCE, StoredIdentity, TEMPORARY_SINCE};
+use crate::identity::{
+    Alias, CONFIRMED_GROUPS_SINCE, Identity, MANY_ROLES_SINCE, PEOPLE_SINCE, StoredIdentity, TEMPORARY_SINCE,
+};
 use crate::limits::TOKEN_ROLES_MAX;
 use crate::policy::{REVIEW_RULE_SINCE, Rule};
 use crate::service_token::{CHOSEN_IDS_SINCE, TokenGrant};
@@ -98,5 +100,7 @@ levels! {
             .max(since(PEOPLE_SINCE, account.as_ref().is_some_and(|account| account.names.is_some()))),
         reported_groups => since(ACCOUNTS_SINCE, reported_groups.is_some()),
         user_mapping => since(ACCOUNTS_SINCE, user_mapping.is_some()),
+        confirmed_at => since(CONFIRMED_GROUPS_SINCE, confirmed_at.is_some()),
+        lapsed_groups => since(CONFIRMED_GROUPS_SINCE, lapsed_groups.is_some()),
     }
 }
