@@ -94,27 +94,20 @@ def renewal_after_change(case: Case) -> bool:
     return (
         case.vault_says("cannot renew.* role('s allowed| disallows)")
         or (case.vault_says("role is not renewable") and not case.source["renewable"])
-        or (case.vault_says("have changed") and held != granted)
+        or (case.vault_says("no longer gives") and not held <= granted)
+        or (case.vault_says("which restricts") and held < granted)
     )
 
 
 @_rule("Renewal", discard)
-def renewal_without_policies(case: Case) -> bool:
-    # OpenBao reports a change even though neither the token nor its user has a policy.
+def renewal_without_loss(case: Case) -> bool:
+    # OpenBao refuses if a user has gained a policy, has none, or has one that was written with capitals.
     if not (case.at(RENEWAL) and case.statuses(500, 200) and case.openbao_says("policies have changed")):
         return False
-    granted = set(case.source["token_policies"]) - {"default"}
-    return not granted and not case.world.issued[subject(case.step)]["policies"]
-
-
-@_rule("Renewal", discard)
-def renewal_with_capitals(case: Case) -> bool:
-    # OpenBao compares the token's lowercased policies with the user's as they were written.
-    if not (case.at(RENEWAL) and case.statuses(500, 200) and case.openbao_says("policies have changed")):
-        return False
-    written = set(case.source["token_policies"]) - {"default"}
     held = set(case.world.issued[subject(case.step)]["policies"] or ()) - {"default"}
-    return written != held == {name.lower() for name in written}
+    granted = {name.lower() for name in case.source.get("token_policies") or ()}
+    # The policies of an LDAP login also come from mappings.
+    return held <= granted or case.world.source(subject(case.step)) == "auth/ldap/config"
 
 
 @_rule("Renewal", discard)

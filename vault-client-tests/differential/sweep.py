@@ -4,7 +4,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator
 
-from . import auth_moves, routes
+from . import auth_moves, renewals, routes
 from .client import Client
 from .compare import IGNORED, Mismatches
 from .deliberate_statuses import is_deliberate
@@ -28,7 +28,7 @@ class SetupError(Exception):
 
 def sweep(pair: Clients, reference: str) -> tuple[int, list[Difference]]:
     """Returns the number of requests, and the differences that aren't deliberate. The servers must be new."""
-    results = [*_results(pair, reference), *auth_moves.results(pair)]
+    results = [*_results(pair, reference), *auth_moves.results(pair), *renewals.results(pair)]
     differences = []
     for exchange, found in results:
         if unexplained := {name: each for name, each in found.items() if not is_deliberate(reference, exchange, name)}:

@@ -17,6 +17,7 @@ const FOLDER: &str = "identity/group/name";
 const ALL_GROUPS: &str = "sys/internal/ui/groups";
 const ALIASES: &str = "identity/group-alias";
 const MEMBERS: &str = "member_entity_ids";
+const REMOVED_MEMBERS: &str = "remove_member_entity_ids";
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct GroupSummary {
@@ -124,10 +125,16 @@ impl Admin {
         if members.len() >= IDENTITY_LIST_MAX {
             self.warn(&format!("the server returns only the first {IDENTITY_LIST_MAX} members"));
         }
+        let mut members = self.members(members).await?;
+        for member in &mut members {
+            let end =
+                fields.get("member_confirmed_until").and_then(|ends| ends.get(&member.entity_id)?.as_str());
+            member.confirmed_until = end.map(str::to_owned);
+        }
         Ok(Group {
             summary: GroupSummary::new(&fields),
             id: text(&fields, "id").to_owned(),
-            members: self.members(members).await?,
+            members,
             member_groups: self.group_names(strings(&fields, "member_group_ids")).await?,
             parent_groups: self.group_names(strings(&fields, "parent_group_ids")).await?,
         })
@@ -162,18 +169,30 @@ impl Admin {
         let before = self.fields(group).await?;
         check_change(group, &before, change)?;
         let alias = self.group_alias(group, &change.external, sso(&before)).await?;
-        let members = self.member_change(group, &strings(&before, MEMBERS), change).await?;
+        let members = self.member_change(group, &before, change).await?;
         // The write replaces whole lists, and resolving the names took time.
         let revision = self.revision(&group.path()).await?;
         let current = self.fields(group).await?;
         let policies = change.policies.lowercase().apply(strings(&current, "policies"), group, "policy")?;
         let body = Body::default()
             .with_optional("policies", policies)
-            .with_optional("roles", change.roles.apply(strings(&current, "roles"), group, "role")?)
-            .with_optional(MEMBERS, members.apply(strings(&current, MEMBERS), group, "member")?);
+            .with_optional("roles", change.roles.apply(strings(&current, "roles"), group, "role")?);
+        let is_removal = is_external(&current) && !members.remove.is_empty();
+        let body = match is_removal {
+            true => body.with(REMOVED_MEMBERS, members.remove.clone()),
+            false => body.with_optional(MEMBERS, members.apply(strings(&current, MEMBERS), group, "member")?),
+        };
         if !body.is_empty() {
             // Another spelling of the name would rename the group.
             self.put_if(&Resource::group(text(&current, "name"))?.path(), &revision, &body).await?;
+        }
+        // An older server ignores the field.
+        if is_removal
+            && strings(&self.fields(group).await?, MEMBERS).iter().any(|id| members.remove.contains(id))
+        {
+            return Err(invalid(format!(
+                "{group} still has the member; the server must be upgraded to remove one from an external group"
+            )));
         }
         // Writing the alias changes the group's revision, so it comes second.
         if let Some(alias) = alias {
@@ -191,21 +210,24 @@ impl Admin {
     async fn member_change(
         &self,
         group: &Resource,
-        members: &[String],
+        current: &Fields,
         change: &GroupChange,
     ) -> Result<ListChange> {
+        let members = strings(current, MEMBERS);
         let method = change.member_method.as_deref();
         let mut remove = Vec::new();
         for name in &change.remove_members {
-            remove.push(self.find_member(method, name, members).await?.ok_or_else(|| {
-                AdminError::NoSuchEntry {
+            let found = self.find_member(method, name, &members).await?;
+            // An external group does not list the memberships that have lapsed, so the server decides.
+            remove.push(found.filter(|id| is_external(current) || members.contains(id)).ok_or_else(
+                || AdminError::NoSuchEntry {
                     item: group.to_string(),
                     entry: method.map_or_else(
                         || format!("member {name}"),
                         |method| format!("member {name} at {method}"),
                     ),
-                }
-            })?);
+                },
+            )?);
         }
         Ok(ListChange { set: None, add: self.ensure_entities(method, &change.add_members).await?, remove })
     }
@@ -235,9 +257,13 @@ impl Admin {
     }
 }
 
+fn is_external(group: &Fields) -> bool {
+    text(group, "type") == "external"
+}
+
 fn check_change(group: &Resource, current: &Fields, change: &GroupChange) -> Result<()> {
-    let is_external = text(current, "type") == "external";
-    if is_external && change.changes_members() {
+    let is_external = is_external(current);
+    if is_external && !change.add_members.is_empty() {
         return Err(invalid(format!("{group} is external; change its members at the identity provider")));
     }
     if !is_external && !change.external.is_empty() {
@@ -246,7 +272,7 @@ fn check_change(group: &Resource, current: &Fields, change: &GroupChange) -> Res
         )));
     }
     // The list may be truncated, and writing it back would remove the other members.
-    if change.changes_members() && strings(current, MEMBERS).len() >= IDENTITY_LIST_MAX {
+    if !is_external && change.changes_members() && strings(current, MEMBERS).len() >= IDENTITY_LIST_MAX {
         return Err(invalid(format!(
             "{group} has too many members to edit; the limit is {IDENTITY_LIST_MAX}"
         )));

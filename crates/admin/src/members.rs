@@ -29,6 +29,9 @@ pub struct Member {
     /// By the path of the auth method, the name that colleagues know in place of a login's ID.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub known_as: BTreeMap<String, String>,
+    /// When an external group stops counting for the member's other logins, unless its provider confirms it first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub confirmed_until: Option<String>,
 }
 
 /// A name at an auth method.
@@ -144,16 +147,15 @@ impl Admin {
         Ok(text(&entity, "id").to_owned())
     }
 
-    /// Finds one of `members` by its name at `method`. A member without a login is found by its entity's name or ID.
+    /// Finds an entity by its name at `method`. One without a login is found by its own name, or by an ID in `members`.
     pub(crate) async fn find_member(
         &self,
         method: Option<&str>,
         name: &str,
         members: &[String],
     ) -> Result<Option<String>> {
-        let member = |id: &str| members.iter().find(|member| *member == id).cloned();
-        if let Some(id) = member(name) {
-            return Ok(Some(id));
+        if members.iter().any(|member| member == name) {
+            return Ok(Some(name.to_owned()));
         }
         let login = self.find_login(method, USERPASS, name).await?;
         let by_login = match self.auth_method(&login.path).await {
@@ -164,7 +166,7 @@ impl Admin {
             Some(entity) => Some(entity),
             None => self.post(LOOKUP, &Body::default().with("name", name)).await?,
         };
-        Ok(entity.and_then(|entity| member(text(&entity, "id"))))
+        Ok(entity.map(|entity| text(&entity, "id").to_owned()))
     }
 
     pub(crate) async fn members(&self, ids: Vec<String>) -> Result<Vec<Member>> {
@@ -238,7 +240,8 @@ fn member(entity_id: String, entity: Option<Option<Fields>>) -> Member {
     let known =
         |alias: &Value| Some((Login::from_alias(alias)?.path, alias.get("known_as")?.as_str()?.to_owned()));
     let known_as = aliases.into_iter().flatten().filter_map(known).collect();
-    Member { entity_id, known_as, entity_name: entity.map(|entity| text(&entity, "name").to_owned()), logins }
+    let entity_name = entity.map(|entity| text(&entity, "name").to_owned());
+    Member { entity_id, known_as, entity_name, logins, confirmed_until: None }
 }
 
 /// A userpass login converts the username to lower case, also outside ASCII.

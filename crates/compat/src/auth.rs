@@ -100,8 +100,8 @@ pub(crate) async fn manage(api: &VaultApi, matched: &RouteMatch, call: &mut Call
     let fields = Fields::parse(&body)?;
     let Some((route, name)) = route else { return Ok(unsupported()) };
     let entry = Entry { mounted: &mounted, caller: &caller, pattern: route.pattern, name };
-    let (response, warnings) =
-        api.logins.manage(route.verb, entry, (&fields, Mode::Api), &mut call.audit).await?;
+    let mode = if is_go_client(call) { Mode::ApiWithoutNotices } else { Mode::Api };
+    let (response, warnings) = api.logins.manage(route.verb, entry, (&fields, mode), &mut call.audit).await?;
     let reply = match response {
         Response::Empty => Reply::no_content(),
         Response::Accepted => {
@@ -116,6 +116,16 @@ pub(crate) async fn manage(api: &VaultApi, matched: &RouteMatch, call: &mut Call
         Response::Keys(keys) => keys_reply(&keys),
     };
     Ok(reply.with_warnings(warnings))
+}
+
+/// Whether the request comes from Vault's Go library, as those of its CLI and of Terraform do. It shows warnings, and
+/// accepts any status of success. Other programs may require a 204, and so get a notice in a header instead.
+pub(crate) fn is_go_client(call: &Call) -> bool {
+    call.headers.contains_key("x-vault-request")
+        && call
+            .headers
+            .get("user-agent")
+            .is_some_and(|agent| agent.as_bytes().starts_with(b"Go-http-client/"))
 }
 
 /// Handles the routes that need no token.

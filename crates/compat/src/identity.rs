@@ -124,6 +124,7 @@ fn input(kind: IdentityKind, fields: &Fields<'_>) -> Result<IdentityInput, Reque
     };
     input.member_entities = list(fields, "member_entity_ids")?;
     input.member_groups = list(fields, "member_group_ids")?;
+    input.removed_entities = list(fields, "remove_member_entity_ids")?.unwrap_or_default();
     Ok(input)
 }
 

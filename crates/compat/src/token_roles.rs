@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 use hyperion_vault_app::access::auth_mounts::TOKEN_MOUNT;
 use hyperion_vault_app::cluster_settings::auth_name;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::replica::request;
 use hyperion_vault_core::auth::{AuthName, SettingName, TokenRole, TokenSettings, TokenType};
 use hyperion_vault_core::permissions::parse_roles;
 use hyperion_vault_core::policy::call::{DeleteSetting, ListSettings, ReadSetting};
@@ -21,7 +22,7 @@ use crate::error::invalid;
 use crate::fields::{Fields, InvalidFields};
 use crate::reply::{HandlerResult, Reply};
 use crate::route_match::RouteMatch;
-use crate::{inert, unknown_fields};
+use crate::{auth, inert, unknown_fields};
 
 /// Fields that clients send but that are ignored with a warning. A token's TTL and policies come from the request that
 /// creates it.
@@ -114,7 +115,9 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
     let fields = nulls::clear(Fields::parse(&body)?, GRANTS);
     let inert = inert::read(INERT, &fields)?;
     let kept = OnceLock::new();
+    let former = OnceLock::new();
     let change = |role: Option<TokenRole>| {
+        former.get_or_init(|| role.clone());
         let mut role = apply_fields(role.unwrap_or_else(TokenRole::unrestricted), &fields)?;
         role.token.inert = inert.apply(role.token.inert);
         kept.get_or_init(|| null_warnings(&fields, role.clone()));
@@ -122,11 +125,22 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
     };
     // A dry run validates the fields and marks them as read before the check for unknown ones.
     apply_fields(TokenRole::default(), &fields)?;
-    let warnings = unknown_fields::check(&fields, &IGNORED_FIELDS)?;
+    let mut warnings = unknown_fields::check(&fields, &IGNORED_FIELDS)?;
     if !warnings.is_empty() {
         call.audit.set_success_status(200);
     }
     api.cluster_settings.write(&permit, &mut call.audit, change).await?;
+    if let Some(former) = former.into_inner().flatten()
+        && let Some(warning) =
+            Box::pin(api.service_tokens.stopped_renewals(permit.target().name(), &former)).await
+    {
+        if auth::is_go_client(call) {
+            call.audit.set_success_status(200);
+            warnings.push(warning);
+        } else {
+            request::notify(warning);
+        }
+    }
     Ok(Reply::no_content().with_warnings(warnings).with_warnings(kept.into_inner().unwrap_or_default()))
 }
 

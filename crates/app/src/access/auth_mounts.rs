@@ -166,6 +166,9 @@ impl AuthMounts {
                 Box::pin(self.identities().refuse_leavers_at(other, removed, audit)).await?;
             }
         }
+        if let Some(removed) = removed {
+            Box::pin(self.identities().end_memberships_from(removed, audit)).await?;
+        }
         self.settings.end_transition(mount, audit).await?;
         loop {
             let command = Command::DeleteAuthMount(DeleteAuthMount { mount: mount.clone() });

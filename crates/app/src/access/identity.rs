@@ -15,8 +15,10 @@ mod link;
 mod listing;
 mod login;
 mod members;
+mod membership_ends;
 mod merge;
 mod reader;
+mod reported;
 mod rights;
 mod second_factors;
 mod temporary;
@@ -41,13 +43,16 @@ use hyperion_vault_core::time::Timestamp;
 pub use aliases::{AliasInput, WrittenAlias};
 pub use assignments::{Assignee, Assignments, Revised, RoleChange};
 pub use listing::{IdentityDetails, IdentitySummary, Listing, OwnedAlias, Page};
+pub use membership_ends::MembershipEnds;
 pub use reader::{IdentityReader, ResolveError};
+pub use reported::ReportedMembership;
 pub use rights::{Candidate, Login, RightsReader, SsoUser};
 pub use temporary::{Moment, with_temporary_roles};
 pub use write::{IdentityInput, WrittenIdentity};
 
 pub(crate) use accounts::{AccountLink, Holder, displaced_name};
 pub(crate) use login::{EntityLogin, LoginAlias, alias_name};
+pub(crate) use reported::{AccountState, Certainty, DirectoryAnswer, Joining};
 pub(crate) use rights::Admin;
 
 use crate::access::logins::Logins;

@@ -12,6 +12,7 @@ mod invitations;
 mod invite;
 mod issue;
 mod lifetime;
+mod linked;
 mod manage;
 pub mod mfa;
 mod namesakes;
@@ -58,7 +59,7 @@ pub use risks::RiskyLoginRoles;
 pub use settings::MountedAuthMethod;
 pub use supplied::{Fingerprint, Handled};
 
-pub(crate) use groups::{group_mappings, user_mapping, with_group_rights};
+pub(crate) use groups::{login_rights, user_mapping};
 pub(crate) use renewal::current_login_limits;
 pub(crate) use stored_credentials::{move_credential, reencrypt_credentials};
 

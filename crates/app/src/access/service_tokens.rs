@@ -7,6 +7,7 @@ mod entity_alias;
 mod orphan;
 mod permissions;
 mod renew;
+mod stopped;
 
 use std::sync::Arc;
 
@@ -31,6 +32,7 @@ pub(crate) use create::signed_issue;
 pub use create::{SESSION_PATH, TokenRequest};
 pub use permissions::role_offers;
 pub(crate) use renew::{latest_expiry, renewal_refused};
+pub(crate) use stopped::warn_of_stopped_renewals;
 
 use crate::access::auth_mounts::TOKEN_MOUNT;
 use crate::cluster_settings::{ClusterSettings, auth_name};

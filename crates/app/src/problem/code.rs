@@ -146,6 +146,7 @@ codes! {
     LoginsFailing = "logins_failing", Critical, Transient, "An auth method cannot verify logins";
     LoginRoleLongLived = "login_role_long_lived", Warning, Risk, "Logins outlast a disabled account by more than a day";
     LoginRoleOpen = "login_role_open", Warning, Risk, "A login role may admit more than intended";
+    MembershipsEnding = "memberships_ending", Warning, Risk, "Linked logins will lose a group";
     QuotaNearlyUsed = "quota_nearly_used", Warning, Risk, "A limit is nearly reached";
     RequestsFailing = "requests_failing", Critical, Transient, "Many requests fail with a server error";
     RequestsRefused = "requests_refused", Warning, Transient, "Many requests are refused";

@@ -91,6 +91,7 @@ struct ShowGroup {
 /// Change a group's roles, policies or members.
 ///
 /// Changes apply to existing tokens immediately. Those to a group mapping (METHOD/NAME) apply at the next login.
+/// Someone whom you remove from an external group joins it again at their next login, unless the provider drops them too.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault group edit shop --add-member grace --remove-member ada
@@ -239,9 +240,13 @@ fn describe(group: &Group) -> String {
 fn member_label(member: &Member) -> String {
     let label =
         |Login { path, name }: &Login| format!("{} ({path})", member.known_as.get(path).unwrap_or(name));
-    match member.logins.as_slice() {
+    let name = match member.logins.as_slice() {
         [] => format!("{} (entity)", member.entity_name.as_ref().unwrap_or(&member.entity_id)),
         logins => logins.iter().map(label).collect::<Vec<_>>().join(", "),
+    };
+    match &member.confirmed_until {
+        Some(end) => format!("{name}; counts for their other logins until {}", output::whole_secs(end)),
+        None => name,
     }
 }
 

@@ -133,7 +133,8 @@ struct DeleteUser {
 /// Link two logins of one person.
 ///
 /// They then share their groups, roles, policies and second factors, and are disabled and offboarded together. Check first
-/// that the same person controls both.
+/// that the same person controls both. A group that a provider reports for one login counts for the other for 7 days after
+/// the provider last confirmed it. An LDAP directory is asked at every login and renewal.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault user link ldap/ada oidc/ada@example.com

@@ -61,7 +61,10 @@ pub(super) fn details(details: &IdentityDetails, mounts: &AuthMounts) -> Object 
         ]),
     };
     let roles = identity.roles.as_ref().map(|roles| ("roles".to_owned(), strings(roles)));
-    shared.into_iter().chain(specific).chain(roles).collect()
+    let ends = details.member_ends.iter().map(|(id, end)| (id.to_string(), json!(rfc3339(*end))));
+    let ends = (!details.member_ends.is_empty())
+        .then(|| ("member_confirmed_until".to_owned(), Value::Object(ends.collect())));
+    shared.into_iter().chain(specific).chain(roles).chain(ends).collect()
 }
 
 /// Returns the `key_info` of an entity or group.

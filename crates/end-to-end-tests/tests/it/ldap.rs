@@ -3,6 +3,7 @@
 mod accounts;
 mod active_directory;
 mod connections;
+mod linked;
 mod logins;
 mod namesakes;
 mod renewals;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hyperion_vault_app::access::identity::{Identities, MembershipEnds};
 use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::access::stale_tokens::StaleTokens;
 use hyperion_vault_app::access::sweep::AccessSweep;
@@ -144,6 +145,7 @@ impl Components {
             self.request_ids.clone(),
         ));
         workers.run(AccessSweep { replica: Arc::clone(&self.replica) });
+        workers.run(self.membership_ends());
         workers.run(SettleTime { replica: Arc::clone(&self.replica) });
         workers.run(QuotaUpkeep::new(Arc::clone(&self.replica), settings.quotas));
         workers.run(StaleTokens::new(Arc::clone(&self.replica)));
@@ -158,6 +160,12 @@ impl Components {
         workers.run_shared(self.engines.prober());
         workers.run_shared(self.engines.log_checker());
         workers.run_shared(logins.prober());
+    }
+
+    pub(super) fn membership_ends(&self) -> MembershipEnds {
+        let identities =
+            Identities::new(Arc::clone(&self.replica), Arc::clone(&self.grants), Arc::clone(&self.entropy));
+        MembershipEnds::new(identities, Arc::clone(&self.audit_log), self.request_ids.clone())
     }
 
     pub(super) fn credentials(&self) -> Arc<RestoredCredentials> {

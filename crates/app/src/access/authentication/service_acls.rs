@@ -118,7 +118,43 @@ impl ServiceAcls {
         self.filled(Names::new(policies, roles, entity), entity, view, grants)
     }
 
+    /// Keeps those policies of the entity's lapsed groups that restrict the token, so that waiting never widens access.
     fn filled(
+        &self,
+        names: Names,
+        entity: Option<&ResolvedEntity>,
+        view: &View,
+        grants: &GrantVerifier,
+    ) -> Result<Option<Arc<Acl>>, AppError> {
+        let Some(member) = entity.filter(|resolved| resolved.entity.lapsed_groups().next().is_some()) else {
+            return self.exactly(names, entity, view, grants);
+        };
+        let Some(mut lapsed) = IdentityReader::new(view, grants).lapsed_policies(&member.entity)? else {
+            return Ok(None);
+        };
+        lapsed.retain(|name| names.all_policies().all(|held| held != name));
+        let with = |kept: &[PolicyName]| {
+            let mut names = names.clone();
+            names.identity_policies.extend_from_slice(kept);
+            self.exactly(names, entity, view, grants)
+        };
+        let Some(former) = with(&lapsed)? else { return Ok(None) };
+        let widens = |kept: &[PolicyName]| with(kept).map(|acl| acl.is_none_or(|acl| acl.exceeds(&former)));
+        if !widens(&[])? {
+            return with(&[]);
+        }
+        // A policy that only narrows another can go once that one has gone, so there are two passes.
+        let mut kept = lapsed.clone();
+        for candidate in lapsed.iter().chain(&lapsed) {
+            let fewer = Vec::from_iter(kept.iter().filter(|name| *name != candidate).cloned());
+            if !widens(&fewer)? {
+                kept = fewer;
+            }
+        }
+        with(&kept)
+    }
+
+    fn exactly(
         &self,
         names: Names,
         entity: Option<&ResolvedEntity>,

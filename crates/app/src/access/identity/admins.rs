@@ -94,9 +94,10 @@ impl<'a> IdentityReader<'a> {
     /// making someone an admin would do the same to every limited token that they have handed out.
     pub fn for_token(
         &self,
-        mut resolved: ResolvedEntity,
+        resolved: ResolvedEntity,
         grant: &TokenGrant,
     ) -> Result<ResolvedEntity, AppError> {
+        let mut resolved = self.with_own_lapsed_groups(resolved, grant)?;
         resolved.entity.is_disabled |= self.is_of_disabled_sso_user(grant)?;
         if resolved.roles().is_empty() || self.acts_for_login(grant)? {
             return Ok(resolved);

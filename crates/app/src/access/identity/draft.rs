@@ -58,14 +58,24 @@ impl<'a> Draft<'a> {
         Ok(Identity::new(kind, id, IdentityName::parse(&name).map_err(AppError::internal)?, self.now))
     }
 
-    /// Replaces `old` with `new`, which also loses its deleted groups.
+    /// Replaces `old` with `new`, which also loses its deleted groups, those of its removed aliases, and those whose time
+    /// is up.
     pub(super) fn put(&mut self, old: Option<&StoredIdentity>, mut new: Identity) -> Result<(), AppError> {
+        for alias in old.iter().flat_map(|old| &old.identity.aliases) {
+            let accessor = alias.mount_accessor.as_str();
+            if new.kind == IdentityKind::Entity && new.alias_at(accessor).is_none() {
+                self.reader.leave_groups_from(&mut new, accessor)?;
+            }
+        }
         if self.is_delegated {
             self.reader.check_delegated(old.map(|old| &old.identity), &new)?;
             old.map_or(Ok(()), |old| self.note_exposed(&old.identity, Some(&new)))?;
         }
         if !new.is_disabled || old.is_some_and(|old| old.identity.merged != new.merged) {
             new.is_offboarded = None;
+        }
+        if new.is_linked() {
+            self.reader.lapse_overdue(&mut new, self.now)?;
         }
         let drafted = self.change.new.first().map(|first| &first.identity);
         let drafted =

@@ -7,6 +7,7 @@ use hyperion_vault_core::limits::IDENTITY_LIST_MAX;
 use hyperion_vault_core::policy::call::Selector;
 use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
+use hyperion_vault_core::time::Timestamp;
 
 use super::enrollments::is_placeholder;
 use super::{Identities, IdentityReader, ResolveError, invalid};
@@ -23,6 +24,8 @@ pub struct IdentityDetails {
     /// For a group, up to [`IDENTITY_LIST_MAX`] direct members.
     pub member_entities: Vec<IdentityId>,
     pub member_groups: Vec<IdentityId>,
+    /// For an external group, when it stops counting for the other logins of its members.
+    pub member_ends: Vec<(IdentityId, Timestamp)>,
 }
 
 /// An entry of a listing.
@@ -173,7 +176,8 @@ fn details(reader: &IdentityReader<'_>, stored: StoredIdentity) -> Result<Identi
     }
     inherited_groups.retain(|id| !identity.groups.contains(id));
     let [member_entities, member_groups] = members;
-    Ok(IdentityDetails { identity, inherited_groups, member_entities, member_groups })
+    let member_ends = if identity.is_external { reader.member_ends(&identity)? } else { Vec::new() };
+    Ok(IdentityDetails { identity, inherited_groups, member_entities, member_groups, member_ends })
 }
 
 fn summary(reader: &IdentityReader<'_>, stored: StoredIdentity) -> Result<Option<IdentitySummary>, AppError> {

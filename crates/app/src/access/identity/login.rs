@@ -1,10 +1,8 @@
 //! Finds or creates the entity of a login, and updates its alias metadata and external groups.
 
-use std::collections::BTreeSet;
-
 use hyperion_vault_core::auth::{AuthMount, AuthName};
 use hyperion_vault_core::identity::{
-    Alias, AliasName, DirectoryAccount, Identity, IdentityId, IdentityKind, StoredIdentity,
+    Alias, AliasName, DirectoryAccount, Identity, IdentityKind, StoredIdentity,
 };
 use hyperion_vault_core::limits::{PERMANENT_ENTITIES_MAX, REPORTED_GROUPS_BYTES_MAX};
 use hyperion_vault_core::ports::Entropy;
@@ -17,7 +15,7 @@ use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token::TokenFingerprint;
 
 use super::draft::Draft;
-use super::{IdentityReader, invalid};
+use super::{DirectoryAnswer, IdentityReader, Joining, invalid};
 use crate::error::AppError;
 use crate::state::grants::GrantVerifier;
 use crate::state::replica::Replica;
@@ -52,6 +50,11 @@ pub(crate) struct EntityLogin<'a> {
     reported: Reported,
     /// What the first attempt found in the alias.
     first_seen: Option<Reported>,
+    /// The time of the first attempt. A concurrent login that has confirmed the groups since then causes no conflict.
+    started_at: Option<Timestamp>,
+    /// From the directories of the entity's other logins.
+    answers: Vec<DirectoryAnswer>,
+    joining: Joining,
 }
 
 /// The fields of an alias that each login sets.
@@ -100,13 +103,18 @@ impl<'a> EntityLogin<'a> {
                 metadata,
                 mapped_groups: (!mapped_groups.is_empty()).then(|| mapped_groups.to_vec()),
                 certificate_role: alias.certificate_role.cloned(),
-                groups: alias.reported_groups.map(group_names).filter(|names| {
-                    names.iter().map(|name| name.as_str().len()).sum::<usize>() <= REPORTED_GROUPS_BYTES_MAX
-                }),
+                groups: alias.reported_groups.and_then(recorded_names),
                 user_mapping: alias.user_mapping.cloned(),
             },
             first_seen: None,
+            started_at: None,
+            answers: Vec::new(),
+            joining: Joining::Forbidden,
         })
+    }
+
+    pub(crate) fn with_answers(self, answers: Vec<DirectoryAnswer>, joining: Joining) -> EntityLogin<'a> {
+        EntityLogin { answers, joining, ..self }
     }
 
     /// Returns the entity, and the change to commit with the token. A repeated login usually has no change. There is no
@@ -129,6 +137,16 @@ impl<'a> EntityLogin<'a> {
         let mut draft = Draft::new(IdentityReader::caching(&view, grants), entropy, replica.now(&view)?);
         let (old, mut entity) = self.find(&draft)?;
         self.update_metadata(&mut entity, &draft);
+        let started_at = *self.started_at.get_or_insert(draft.now);
+        if !self.alias.groups.is_empty() {
+            draft.reader.confirm(&mut entity, self.mount_accessor.as_str(), started_at)?;
+        }
+        for answer in &self.answers {
+            draft.reader.apply_answer(&mut entity, answer, self.joining, started_at)?;
+        }
+        if entity.is_linked() {
+            draft.reader.lapse_overdue(&mut entity, draft.now)?;
+        }
         if old.as_ref().is_none_or(|old| old.identity != entity) {
             draft.put(old.as_ref(), entity.clone())?;
         }
@@ -158,7 +176,7 @@ impl<'a> EntityLogin<'a> {
         now: Timestamp,
     ) -> Result<Identity, AppError> {
         let mut entity = stored.map_or_else(|| self.new_entity(&Draft::new(reader, entropy, now)), Ok)?;
-        entity.groups = self.groups(&entity, &reader)?;
+        self.set_groups(&mut entity, &reader)?;
         Ok(self.with_alias(entity, &self.reported))
     }
 
@@ -173,13 +191,13 @@ impl<'a> EntityLogin<'a> {
         entity
     }
 
-    fn groups(
-        &self,
-        entity: &Identity,
-        reader: &IdentityReader<'_>,
-    ) -> Result<BTreeSet<IdentityId>, AppError> {
+    fn set_groups(&self, entity: &mut Identity, reader: &IdentityReader<'_>) -> Result<(), AppError> {
         let names = Vec::from_iter(self.alias.groups.iter().map(String::as_str));
-        reader.groups_after_login(entity, self.mount_accessor.as_str(), &names)
+        entity.groups = reader.groups_after_login(entity, self.mount_accessor.as_str(), &names)?;
+        if let Some(alias) = entity.alias_at_mut(self.mount_accessor.as_str()) {
+            alias.lapsed_groups = None;
+        }
+        Ok(())
     }
 
     /// Returns the stored entity, if any, and the entity with this login's groups.
@@ -195,7 +213,7 @@ impl<'a> EntityLogin<'a> {
         if stored.zip(self.alias.account).is_some_and(|(stored, own)| *stored != own.id) {
             return Err(invalid("this name now belongs to another account in the directory; log in again"));
         }
-        entity.groups = self.groups(&entity, &draft.reader)?;
+        self.set_groups(&mut entity, &draft.reader)?;
         Ok((old, entity))
     }
 
@@ -222,6 +240,13 @@ impl<'a> EntityLogin<'a> {
     }
 }
 
+/// Returns `None` if there are too many for an alias to record.
+pub(super) fn recorded_names(names: &[String]) -> Option<Vec<AliasName>> {
+    let names = group_names(names);
+    (names.iter().map(|name| name.as_str().len()).sum::<usize>() <= REPORTED_GROUPS_BYTES_MAX)
+        .then_some(names)
+}
+
 /// Sorted, so that the provider's order causes no write. An invalid name can match nothing.
 fn group_names(names: &[String]) -> Vec<AliasName> {
     let mut names = Vec::from_iter(names.iter().filter_map(|name| AliasName::parse(name).ok()));
@@ -244,6 +269,8 @@ pub(crate) fn alias_name(name: &str) -> Result<AliasName, AppError> {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]

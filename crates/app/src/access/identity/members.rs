@@ -1,13 +1,15 @@
-//! Sets the members of an internal group. Each member's record lists its groups, so a large change takes several commands.
+//! Sets the members of an internal group, and removes those of an external one. Each member's record lists its groups, so a
+//! large change takes several commands.
 
 use std::collections::BTreeSet;
 
+use hyperion_vault_core::auth::SettingKind;
 use hyperion_vault_core::identity::{Identity, IdentityConflict, IdentityId, IdentityKind};
-use hyperion_vault_core::limits::IDENTITY_LIST_MAX;
+use hyperion_vault_core::limits::{COMMAND_ITEMS_MAX, IDENTITY_LIST_MAX};
 use hyperion_vault_core::state::table::identities;
 
 use super::draft::Draft;
-use super::{IdentityInput, IdentityReader, invalid};
+use super::{IdentityInput, IdentityReader, RightsReader, invalid};
 use crate::error::AppError;
 
 /// A command ends after the member that brings it to this size.
@@ -73,6 +75,44 @@ impl Members {
         }
         Ok(true)
     }
+}
+
+/// Removes entities from an external group. Returns a notice that says which logins undo that.
+pub(super) fn remove_reported(
+    draft: &mut Draft<'_>,
+    group: &Identity,
+    ids: &[String],
+) -> Result<Option<String>, AppError> {
+    if ids.is_empty() {
+        return Ok(None);
+    }
+    if !group.is_external {
+        return Err(invalid(
+            "remove_member_entity_ids is for external groups; set member_entity_ids instead",
+        ));
+    }
+    if ids.len() > COMMAND_ITEMS_MAX {
+        return Err(invalid(format!("remove at most {COMMAND_ITEMS_MAX} members at a time")));
+    }
+    for id in existing(&draft.reader, IdentityKind::Entity, ids)? {
+        let Some(old) = draft.reader.get(IdentityKind::Entity, id)? else { continue };
+        let mut new = old.identity.clone();
+        new.leave_group(group.id);
+        if new == old.identity {
+            return Err(invalid(format!("the group {} has no member {id}", group.name)));
+        }
+        draft.put(Some(&old), new)?;
+    }
+    let rights = RightsReader::new(draft.reader)?;
+    let source = rights.mounts().iter().find(|(_, mount)| group.alias_at(&mount.api_accessor()).is_some());
+    Ok(source.map(|(path, mount)| {
+        let is_directory = rights.declaration(mount).route_for(SettingKind::UserMapping).is_some();
+        let linked = if is_directory { ", or with a linked login," } else { "" };
+        format!(
+            "their next login at {path}{linked} restores the membership if the provider still has them in the group; \
+             remove them there too"
+        )
+    }))
 }
 
 fn existing(

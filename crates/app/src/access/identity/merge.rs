@@ -29,7 +29,7 @@ impl Identities {
         if from.contains(to) {
             return Err(invalid("to_entity_id should not be present in from_entity_ids"));
         }
-        self.commit(permit.caller(), audit, |draft| {
+        let merged = self.commit(permit.caller(), audit, |draft| {
             let target = draft.reader.by_id(IdentityKind::Entity, to)?;
             let target = target.ok_or_else(|| invalid("entity id to merge to is invalid"))?;
             let mut merged = Identity { expires: false, ..target.identity.clone() };
@@ -42,9 +42,9 @@ impl Identities {
                 absorb(&mut merged, source.identity);
             }
             merged.aliases = without_clashes(&merged.aliases, keep)?;
-            draft.put(Some(&target), merged)
-        })
-        .await
+            draft.put(Some(&target), merged).map(|()| target.identity.id)
+        });
+        self.announce_shared_groups(merged.await?)
     }
 }
 

@@ -28,9 +28,9 @@ pub(crate) use admin::Admin;
 pub use named::Candidate;
 pub use sso_user::SsoUser;
 
-use super::IdentityReader;
 use super::login::alias_name;
-use crate::access::logins::{group_mappings, user_mapping, with_group_rights};
+use super::{IdentityReader, ReportedMembership};
+use crate::access::logins::{login_rights, user_mapping};
 use crate::error::AppError;
 use crate::state::scan::{scan_identities, scan_settings};
 
@@ -140,8 +140,12 @@ impl<'a> RightsReader<'a> {
     pub fn token_with(&self, path: &AuthName, user: &UserMapping) -> Result<Option<TokenSettings>, AppError> {
         let role = self.shared_role(path, SettingKind::MethodRole, CONFIG_ROLE)?;
         let token = role.and_then(|(_, role)| role.token_settings().cloned()).unwrap_or_default();
-        let groups = Vec::from_iter(user.groups.iter().map(AuthName::as_str));
-        refused_if_altered(self.mapped(path, token, &groups, Some(user)))
+        refused_if_altered(self.mapped(path, token, &[], Some(user)))
+    }
+
+    /// Returns the entity's external groups, with the time at which each stops counting for its other logins.
+    pub fn reported_memberships(&self, entity: &Identity) -> Result<Vec<ReportedMembership>, AppError> {
+        self.identities.reported_memberships(entity)
     }
 
     /// Returns the entity with this alias, or one like a first login would create. That has revision 0.
@@ -203,7 +207,7 @@ impl<'a> RightsReader<'a> {
             entity.groups.clear();
         }
         entity.groups.extend(joined);
-        self.mapped(path, token, &groups, user.as_ref())
+        self.mapped(path, token, &alias.last_groups(), user.as_ref())
     }
 
     fn role_of(
@@ -255,9 +259,11 @@ impl<'a> RightsReader<'a> {
         groups: &[&str],
         user: Option<&UserMapping>,
     ) -> Result<Option<TokenSettings>, AppError> {
-        let ignores_case = self.mounts.get(path).is_some_and(|mount| mount.method != AuthMethod::Jwt);
-        let mappings = group_mappings(&self.identities, path, ignores_case, groups)?.into_values();
-        Ok(with_group_rights(token, mappings.chain(user.map(|user| user.rights.clone()))).ok())
+        let method = self.mounts.get(path).map_or(AuthMethod::Jwt, |mount| mount.method);
+        match login_rights(&self.identities, (path, method), token, groups, user) {
+            Err(AppError::Invalid(_)) => Ok(None),
+            rights => Ok(Some(rights?.token)),
+        }
     }
 
     /// Returns the external groups that logins at a mount can join.

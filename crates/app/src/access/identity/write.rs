@@ -11,7 +11,7 @@ use hyperion_vault_core::service_token::TokenMetadata;
 use hyperion_vault_core::state::table::meta;
 
 use super::draft::Draft;
-use super::members::Members;
+use super::members::{self, Members};
 use super::{Identities, IdentityReader, invalid};
 use crate::access::roles::assignment::check_constraints;
 use crate::error::AppError;
@@ -34,6 +34,8 @@ pub struct IdentityInput {
     pub is_external: Option<bool>,
     pub member_entities: Option<Vec<String>>,
     pub member_groups: Option<Vec<String>>,
+    /// The entities that are to leave an external group, whose members cannot be set.
+    pub removed_entities: Vec<String>,
 }
 
 pub struct WrittenIdentity {
@@ -127,14 +129,21 @@ impl Identities {
             }
             let written = WrittenIdentity { id: new.id, name: new.name.clone(), is_new: old.is_none() };
             let members = Members::requested(&draft.reader, &new, written.is_new, input)?;
+            let removal = members::remove_reported(draft, &new, &input.removed_entities)?;
             draft.put(old.as_ref(), new)?;
             let is_complete = members.draft_batch(draft)?;
-            Ok((written, has_new_name, members, is_complete))
+            Ok((written, has_new_name, members, removal, is_complete))
         };
-        let (written, has_new_name, members, mut is_complete) =
+        let (written, has_new_name, members, removal, mut is_complete) =
             self.commit(permit.caller(), audit, plan).await?;
+        removal.into_iter().for_each(request::notify);
         if has_new_name && kind == IdentityKind::Group {
             Name::Group(written.name.clone()).announce_taken(&self.replica, audit).await;
+        }
+        // A generated name was never in use.
+        let is_chosen = input.name.is_some() || matches!(selector, Selector::Name(_));
+        if has_new_name && is_chosen && kind == IdentityKind::Entity {
+            Name::Entity(written.name.clone()).announce_taken(&self.replica, audit).await;
         }
         for _ in 0..Members::BATCHES_MAX {
             if is_complete {

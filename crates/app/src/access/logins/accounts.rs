@@ -321,7 +321,7 @@ impl Logins {
         Ok(Verified { account: account.map(|own| DirectoryAccount { names: None, ..own }), ..verified })
     }
 
-    fn is_directory(&self, mounted: &MountedAuthMethod) -> bool {
+    pub(super) fn is_directory(&self, mounted: &MountedAuthMethod) -> bool {
         self.declaration(mounted.method()).route_for(SettingKind::UserMapping).is_some()
     }
 

@@ -1,9 +1,11 @@
-//! Maps a client's groups and name to additional policies and roles.
+//! Works out the policies and roles of a login from its role, its groups and its user mapping.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_auth::Verified;
-use hyperion_vault_core::auth::{AuthName, Group, MethodSetting, SettingKind, TokenSettings, UserMapping};
+use hyperion_vault_core::auth::{
+    AuthMethod, AuthName, Group, MethodSetting, SettingKind, TokenSettings, UserMapping,
+};
 use hyperion_vault_core::identity::Alias;
 use hyperion_vault_core::limits::{CLUSTER_SETTINGS_MAX, TOKEN_ROLES_MAX};
 use hyperion_vault_core::policy::fold_case;
@@ -18,6 +20,35 @@ use crate::error::AppError;
 /// Maximum total length of the unmapped group names in a token, whose row is verified on every request.
 const UNMAPPED_NAMES_BYTES_MAX: usize = 2_048;
 
+/// What a login gives its token, apart from the rights of its entity.
+pub(crate) struct LoginRights {
+    pub token: TokenSettings,
+    /// The sorted groups whose mappings have contributed.
+    pub mapped: Vec<AuthName>,
+}
+
+/// Returns what a login with a role's `token` settings gives someone with these groups and this user mapping.
+///
+/// Logins, renewals, sessions, warnings and reviews all take the answer from here. It depends only on the arguments and
+/// on the reader's view.
+///
+/// # Errors
+/// [`AppError::Invalid`] if the token would exceed the limits on roles or policies.
+pub(crate) fn login_rights(
+    reader: &IdentityReader<'_>,
+    (path, method): (&AuthName, AuthMethod),
+    token: TokenSettings,
+    groups: &[&str],
+    user: Option<&UserMapping>,
+) -> Result<LoginRights, AppError> {
+    let mut groups = groups.to_vec();
+    groups.extend(user.iter().flat_map(|user| &user.groups).map(AuthName::as_str));
+    let mappings = group_mappings(reader, path, method != AuthMethod::Jwt, &groups)?;
+    let mapped = mappings.keys().cloned().collect();
+    let token = with_group_rights(token, mappings.into_values().chain(user.map(|user| user.rights.clone())))?;
+    Ok(LoginRights { token, mapped })
+}
+
 impl Logins {
     /// Adds the rights of the mapped groups to `settings`. Every group is looked up, because skipping one could drop a
     /// `deny` rule. Each method limits their number.
@@ -31,19 +62,17 @@ impl Logins {
         // An invalid name cannot have a mapping.
         let names: BTreeSet<_> = groups.iter().filter_map(|name| route?.row_name(name).ok()).collect();
         let view = self.replica.view();
-        let mapped = group_mappings(
+        let LoginRights { token, mapped } = login_rights(
             &IdentityReader::new(&view, &self.grants),
-            mounted.name(),
-            route.is_some_and(|route| route.ignores_case()),
+            (mounted.name(), mounted.method()),
+            settings,
             &Vec::from_iter(names.iter().map(AuthName::as_str)),
+            None,
         )?;
-        let unmapped = Vec::from_iter(names.into_iter().filter(|name| !mapped.contains_key(name)));
+        let unmapped = Vec::from_iter(names.into_iter().filter(|name| mapped.binary_search(name).is_err()));
         let unmapped_bytes: usize = unmapped.iter().map(|name| name.as_str().len()).sum();
-        let memberships = Memberships {
-            mapped: mapped.keys().cloned().collect(),
-            unmapped: (unmapped_bytes <= UNMAPPED_NAMES_BYTES_MAX).then_some(unmapped),
-        };
-        Ok((with_group_rights(settings, mapped.into_values())?, memberships))
+        let unmapped = (unmapped_bytes <= UNMAPPED_NAMES_BYTES_MAX).then_some(unmapped);
+        Ok((token, Memberships { mapped, unmapped }))
     }
 
     /// Returns a warning for each of the client's groups that several external groups stand for, and logs it.
@@ -76,7 +105,7 @@ pub(super) fn collision(mount: &str, name: &str) -> String {
 }
 
 /// Returns the mappings that apply to the members of these groups.
-pub(crate) fn group_mappings(
+fn group_mappings(
     reader: &IdentityReader<'_>,
     mount: &AuthName,
     ignores_case: bool,
@@ -134,7 +163,7 @@ fn setting<S: MethodSetting>(
     Ok(found.and_then(|found| S::from_setting(found.setting)))
 }
 
-pub(crate) fn with_group_rights(
+pub(super) fn with_group_rights(
     mut settings: TokenSettings,
     groups: impl Iterator<Item = Group>,
 ) -> Result<TokenSettings, AppError> {

@@ -67,6 +67,7 @@ impl Logins {
         mut verified: Verified,
         audit: &mut AuditContext,
     ) -> Result<IssuedServiceToken, LoginError> {
+        let (answers, joining) = self.ask_at_login(mounted, &verified).await?;
         let mut groups = None;
         if let Some(names) = &verified.groups {
             let (token, memberships) = self.with_groups(mounted, verified.token, names)?;
@@ -97,7 +98,8 @@ impl Logins {
         let mapped = groups.as_ref().map_or(&[][..], |groups| &groups.mapped);
         let alias = login_alias(mounted, &verified);
         let command = |issue| login_command(mounted, &verified, issue);
-        let login = EntityLogin::new(&alias, mounted.mount(), &grant.metadata, mapped)?;
+        let login = EntityLogin::new(&alias, mounted.mount(), &grant.metadata, mapped)?
+            .with_answers(answers, joining);
         match self.commit_login(mounted, login, &grant, audit, command).await {
             Ok(Effect::ServiceToken(row)) => Ok(IssuedServiceToken { token, row: *row, warnings }),
             Ok(_) => Err(AppError::internal("unexpected result from login command").into()),

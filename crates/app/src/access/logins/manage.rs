@@ -16,6 +16,8 @@ use super::target::RouteTarget;
 use super::{Logins, MountedAuthMethod};
 use crate::error::AppError;
 use crate::limits::rate_limits::meter;
+use crate::ports::View;
+use crate::state::replica::request;
 
 /// A row as a caller addresses it: by the pattern and parameter of its routes.
 #[derive(Clone, Copy)]
@@ -31,6 +33,8 @@ pub struct Entry<'a> {
 pub enum Mode<'a> {
     /// The response reports warnings.
     Api,
+    /// Like `Api`, for a client that shows no notices, but accepts a warning in place of an empty response.
+    ApiWithoutNotices,
     /// The fields are those of a declared form.
     Form,
     /// Leaves an equal row alone, and fails with this message if a different one exists.
@@ -66,6 +70,7 @@ impl Logins {
             )));
         }
         let mut warnings = Vec::new();
+        let former = self.replica.view();
         match (route.purpose, verb) {
             _ if route.changes_field() => {
                 self.settings.check_row_manageable((mount, kind, name), entry.caller)?;
@@ -82,7 +87,8 @@ impl Logins {
                     _ => self.settings.end_fallback((mount, kind, name), audit).await?,
                 }
                 self.settings.remove(mount, kind, name, audit).await?;
-                return Ok((Response::Empty, Vec::new()));
+                let warning = self.warn_of_renewals((entry.mounted, kind, name), &former, mode, audit).await;
+                return Ok((Response::Empty, Vec::from_iter(warning)));
             }
             // The write checks again. A denied caller must get no validation errors, and cause no hashing or connection.
             (Purpose::Setting(_) | Purpose::Transition, Verb::Write) => {
@@ -116,7 +122,29 @@ impl Logins {
                 [before.as_slice(), after.as_slice()],
             ));
         }
-        Ok((response, target.warnings))
+        let RouteTarget { audit, mut warnings, .. } = target;
+        if verb != Verb::Read && matches!(route.purpose, Purpose::Setting(_)) {
+            warnings.extend(self.warn_of_renewals((entry.mounted, kind, name), &former, mode, audit).await);
+        }
+        Ok((response, warnings))
+    }
+
+    /// Tells the caller if a write has stopped renewals. Returns the warning if it belongs in the response.
+    async fn warn_of_renewals(
+        &self,
+        (mounted, kind, name): (&MountedAuthMethod, SettingKind, &AuthName),
+        former: &View,
+        mode: Mode<'_>,
+        audit: &mut AuditContext,
+    ) -> Option<String> {
+        let warning = Box::pin(self.stopped_renewals(mounted, (kind, name), former)).await?;
+        if mode != Mode::ApiWithoutNotices {
+            request::notify(warning);
+            return None;
+        }
+        // A response with warnings has content.
+        audit.set_success_status(200);
+        Some(warning)
     }
 
     async fn handle_route(

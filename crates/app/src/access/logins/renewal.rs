@@ -1,15 +1,15 @@
 //! Checks at renewal that a login token's role, user, groups and credential still justify it.
 
+mod comparison;
 mod contradicted;
 mod groups;
 mod latest;
 mod outdated;
+mod stopped;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::{Occasion, Verified};
-use hyperion_vault_core::auth::{AuthMount, AuthName, ClusterSetting, Group, SettingKind, TokenSettings};
-use hyperion_vault_core::name::RoleName;
-use hyperion_vault_core::policy_name::PolicyNames;
+use hyperion_vault_core::auth::{AuthMount, AuthName, ClusterSetting, TokenSettings};
 use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::{login_mount, login_role};
 use hyperion_vault_core::time::Seconds;
@@ -23,14 +23,16 @@ use crate::access::identity::IdentityReader;
 use crate::access::service_tokens::renewal_refused;
 use crate::cluster_settings::ClusterSettings;
 use crate::error::AppError;
+use comparison::RightsChange;
+use groups::Rechecked;
 
 impl Logins {
     /// Returns the current limits of the mount and of the role or user that issued a login token, and the most time that
     /// one renewal may add.
     ///
     /// # Errors
-    /// [`AppError::Invalid`] if a new login would grant other policies or roles. An added policy counts too, because it
-    /// may contain a `deny` rule.
+    /// [`AppError::Invalid`] if the token would keep a role or policy that a login no longer gives, or escape a new
+    /// restriction.
     pub(crate) async fn current_login_source(
         &self,
         grant: &TokenGrant,
@@ -44,42 +46,43 @@ impl Logins {
         self.noted(&mounted, method.check_renewal(&host, &source, grant, certificates).await)
             .map_err(refusal)?;
         let asked = self.verify_again(&mounted, &grant.metadata, Occasion::Renewal);
-        if let Some(verified) = asked.await.map_err(refusal)? {
-            let token = Box::pin(self.refresh(&mounted, verified, grant, audit)).await?;
-            let increment_max = increment_max(&token, &mount);
-            return Ok((((&mount).into(), token), increment_max));
-        }
-        let groups = if source.has_groups() {
-            current_groups(&self.settings, &mount_name, grant)?
-        } else {
-            Vec::new()
+        let verified = asked.await.map_err(refusal)?;
+        let verified = verified.map(|verified| self.with_user_mapping(&mounted, verified)).transpose()?;
+        let change = match &verified {
+            Some(verified) => self.compare_with_directory(&mounted, verified, grant)?,
+            None => {
+                let view = self.replica.view();
+                self.compare_with_state(
+                    IdentityReader::caching(&view, &self.grants),
+                    (&mounted, &source),
+                    grant,
+                )?
+            }
         };
-        let token = source.token_settings().ok_or_else(gone)?;
-        if !grants_same_rights(token, &groups, grant) {
-            return Err(rights_changed());
+        if let Some(change) = change {
+            return Err(renewal_refused(format!(
+                "its policies or roles have changed: {change}; log in again"
+            )));
         }
         if self.standing_by_latest_login(&mounted, grant)? != Standing::Confirmed {
             return Err(renewal_refused("the groups of the latest sign-on give other rights; log in again"));
         }
-        Ok((((&mount).into(), token.clone()), None))
+        Box::pin(self.update_groups(&mounted, verified.as_ref(), grant, audit)).await?;
+        let increment_max = verified.as_ref().and_then(|verified| increment_max(&verified.token, &mount));
+        let token = verified.map(|verified| verified.token).or_else(|| source.token_settings().cloned());
+        Ok((((&mount).into(), token.ok_or_else(gone)?), increment_max))
     }
 
-    /// Compares the token with what a login would give now, and removes its entity from the groups that it has left.
-    async fn refresh(
+    /// `verified` must have its user mapping.
+    fn compare_with_directory(
         &self,
         mounted: &MountedAuthMethod,
-        verified: Verified,
+        verified: &Verified,
         grant: &TokenGrant,
-        audit: &mut AuditContext,
-    ) -> Result<TokenSettings, AppError> {
-        let verified = self.with_user_mapping(mounted, verified)?;
+    ) -> Result<Option<RightsChange>, AppError> {
         let names = verified.groups.as_deref().unwrap_or_default();
-        let (token, _) = self.with_groups(mounted, verified.token.clone(), names)?;
-        if !grants_same_rights(&token, &[], grant) {
-            return Err(rights_changed());
-        }
-        self.leave_groups(mounted, &verified, grant, audit).await?;
-        Ok(token)
+        let (current, _) = self.with_groups(mounted, verified.token.clone(), names)?;
+        self.compare(IdentityReader::caching(&self.replica.view(), &self.grants), grant, &current)
     }
 
     /// Makes the comparisons of a renewal for a web UI session, and changes nothing.
@@ -90,19 +93,26 @@ impl Logins {
         grant: &TokenGrant,
     ) -> Result<Standing, AppError> {
         let verified = self.with_user_mapping(mounted, verified)?;
-        let names = verified.groups.as_deref().unwrap_or_default();
-        let (token, _) = self.with_groups(mounted, verified.token.clone(), names)?;
+        let standing = Standing::after(self.compare_with_directory(mounted, &verified, grant)?.as_ref());
         let view = self.replica.view();
         let reader = IdentityReader::caching(&view, &self.grants);
-        let (narrowed, needs_login) =
-            self.group_changes((mounted, &verified), grant, reader, self.replica.now(&view)?)?;
-        Ok(if narrowed.is_some() || !is_covered(&token, &[], grant) {
-            Standing::Refused
-        } else if needs_login || !grants_same_rights(&token, &[], grant) {
-            Standing::Outdated
-        } else {
-            Standing::Confirmed
+        let rechecked = Rechecked { mounted, grant, own: Some(&verified), linked: &[] };
+        let groups = self.group_changes(&rechecked, reader, self.replica.now(&view)?)?;
+        Ok(match standing {
+            _ if groups.has_left => Standing::Refused,
+            Standing::Confirmed if groups.needs_login => Standing::Outdated,
+            standing => standing,
         })
+    }
+}
+
+impl Standing {
+    fn after(change: Option<&RightsChange>) -> Standing {
+        match change {
+            None => Standing::Confirmed,
+            Some(RightsChange::Restricted(_)) => Standing::Outdated,
+            Some(RightsChange::Lost(_)) => Standing::Refused,
+        }
     }
 }
 
@@ -111,10 +121,6 @@ fn refusal(error: impl Into<LoginError>) -> AppError {
         LoginError::App(error) => error,
         refusal => renewal_refused(refusal),
     }
-}
-
-fn rights_changed() -> AppError {
-    renewal_refused("its policies or roles have changed; log in again")
 }
 
 /// Like [`Logins::current_login_source`], without checking that the source still justifies the token.
@@ -140,52 +146,4 @@ pub(super) fn find_source(
 
 fn gone() -> AppError {
     renewal_refused("its auth method, role or user no longer exists")
-}
-
-/// Returns the group mappings that a new login would apply.
-///
-/// If the token did not record all of its groups, this fails closed: the user is assumed to belong to every group that
-/// could have gained a policy since the login.
-fn current_groups(
-    settings: &ClusterSettings,
-    mount: &AuthName,
-    grant: &TokenGrant,
-) -> Result<Vec<Group>, AppError> {
-    if let (Some(mapped), Some(unmapped)) = (&grant.groups, &grant.unmapped_groups) {
-        return mapped
-            .iter()
-            .chain(unmapped)
-            .filter_map(|name| settings.find(mount, name).transpose())
-            .collect();
-    }
-    settings.filter_map(mount, SettingKind::Group, |row| {
-        let ClusterSetting::Group(group) = row.setting else { return None };
-        let may_apply = match &grant.groups {
-            Some(mapped) => mapped.contains(&row.name) || row.created_at >= grant.created_at,
-            None => holds_all(grant, &group.policies, &group.roles) || row.updated_at >= grant.created_at,
-        };
-        may_apply.then_some(group)
-    })
-}
-
-/// As in OpenBao, the comparison ignores the `default` policy.
-fn grants_same_rights(source: &TokenSettings, groups: &[Group], grant: &TokenGrant) -> bool {
-    is_covered(source, groups, grant)
-        && holds_all(grant, &source.policies, &source.roles)
-        && groups.iter().all(|group| holds_all(grant, &group.policies, &group.roles))
-}
-
-/// Whether a login would still give the token each of its policies and roles.
-fn is_covered(source: &TokenSettings, groups: &[Group], grant: &TokenGrant) -> bool {
-    let has_policy =
-        |name| source.policies.contains(name) || groups.iter().any(|group| group.policies.contains(name));
-    let has_role =
-        |name| source.roles.contains(name) || groups.iter().any(|group| group.roles.contains(name));
-    grant.policies.iter().filter(|name| !name.is_default()).all(has_policy)
-        && grant.roles.iter().all(has_role)
-}
-
-fn holds_all(grant: &TokenGrant, policies: &PolicyNames, roles: &[RoleName]) -> bool {
-    policies.iter().all(|name| name.is_default() || grant.policies.contains(name))
-        && roles.iter().all(|name| grant.roles.contains(name))
 }

@@ -122,11 +122,18 @@ fn current_token_source(
     };
     let role = settings.find::<TokenRole>(&auth_name(TOKEN_MOUNT)?, name)?;
     let role = role.ok_or_else(|| renewal_refused("its token role no longer exists"))?;
-    if !role.is_renewable {
-        return Err(renewal_refused("its token role is not renewable"));
+    if let Some(reason) = token_role_refusal(&role, grant) {
+        return Err(renewal_refused(reason));
     }
-    check_role_allows(&role, grant.policies.as_slice(), &grant.roles).map_err(renewal_refused)?;
     Ok((mount, TokenSettings { ttl: grant.ttl, ..role.token }))
+}
+
+/// Returns why a token role does not let one of its tokens be renewed.
+pub(super) fn token_role_refusal(role: &TokenRole, grant: &TokenGrant) -> Option<String> {
+    if !role.is_renewable {
+        return Some("its token role is not renewable".to_owned());
+    }
+    check_role_allows(role, grant.policies.as_slice(), &grant.roles).err().map(|error| error.to_string())
 }
 
 pub(crate) fn renewal_refused(reason: impl Display) -> AppError {

@@ -7,6 +7,7 @@ mod files;
 mod keys;
 mod kit;
 mod long_logins;
+mod memberships;
 mod nodes;
 mod outside;
 mod rewrap;
@@ -53,6 +54,7 @@ macro_rules! scenarios {
 
 scenarios! {
     long_logins::old_login_role => LoginRoleLongLived;
+    memberships::unconfirmed_group => MembershipsEnding;
     setup::unfinished_setup => NoBackup | NoRecoveryKey | RecoveryIncomplete | TokenlessReads | NoAdmin;
     setup::neglect => SecretExpiring | SecretExpired | IssuerExpiring | QuotaNearlyUsed | LoginsFailing
         | NotificationsFailing | BackupFailing | IssuerInvalid | LoginRoleOpen;

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Api;
-use super::renewal::renew;
+use super::renewal::{renew, stop_renewals, write_policies};
 use crate::jwt_issuer::JwtIssuer;
 
 async fn start() -> (Api, JwtIssuer) {
@@ -31,15 +31,20 @@ async fn applies_a_mapping_after_many_unmapped_groups() {
 }
 
 #[tokio::test]
-async fn renewal_fails_after_a_group_gains_a_policy() {
+async fn renewal_fails_after_a_group_gains_a_restriction() {
     // The names of 1,000 groups are too long to be recorded in the token.
     for count in [1, 1_000] {
         let (api, issuer) = start().await;
-        for (group, policies) in [("staff", "staff,no-prod"), ("g0", "no-billing")] {
+        write_policies(&api).await;
+        api.set("auth/jwt/group/others", json!({"token_policies": "no-cards"})).await;
+        for (group, policies) in [("staff", "shop,flags,read-cards"), ("g0", "no-cards")] {
+            api.set("auth/jwt/group/staff", json!({"token_policies": "shop"})).await;
             let auth = log_in(&api, &issuer, count).await;
-            api.set("auth/jwt/group/others", json!({"token_policies": "others,more"})).await;
+            api.set("auth/jwt/group/others", json!({"token_policies": "others,no-cards"})).await;
+            api.set("auth/jwt/group/staff", json!({"token_policies": "shop,flags"})).await;
             renew(&api, &auth, 200).await;
-            api.set(&format!("auth/jwt/group/{group}"), json!({"token_policies": policies})).await;
+            let change = json!({"token_policies": policies});
+            stop_renewals(&api, &format!("auth/jwt/group/{group}"), change, "-cards").await;
             renew(&api, &auth, 400).await;
         }
     }

@@ -1,9 +1,10 @@
 //! A renewal obeys the current settings of the token's user or role.
 
+use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{Api, token};
-use crate::vault::ADMIN;
+use crate::vault::{ADMIN, expect};
 
 /// Renews in all three ways, and returns the last TTL.
 pub(super) async fn renew(api: &Api, auth: &Value, status: u16) -> Option<u64> {
@@ -11,6 +12,38 @@ pub(super) async fn renew(api: &Api, auth: &Value, status: u16) -> Option<u64> {
     api.post(ADMIN, "auth/token/renew-accessor", json!({"accessor": auth["accessor"]}), status).await;
     let renewed = api.post(token(auth), "auth/token/renew-self", json!({"increment": "700h"}), status).await;
     renewed["auth"]["lease_duration"].as_u64()
+}
+
+/// Returns the notices of a write, which must keep its 204.
+async fn notices(api: &Api, path: &str, change: Value) -> String {
+    let response = api.0.admin(Method::POST, &format!("/v1/{path}")).json(&change).send().await.unwrap();
+    assert_eq!(response.status(), 204);
+    response.headers().get_all("x-vault-notice").iter().map(|notice| notice.to_str().unwrap()).collect()
+}
+
+/// Makes a write that must warn, with this reason.
+pub(super) async fn stop_renewals(api: &Api, path: &str, change: Value, reason: &str) {
+    let said = notices(api, path, change).await;
+    assert!(said.contains("stops the renewal of running tokens") && said.contains(reason), "{said}");
+}
+
+/// Writes `shop`, two policies that leave its rights alone, and three that each restrict it in another way.
+pub(super) async fn write_policies(api: &Api) {
+    for (name, path, rule) in [
+        ("shop", "shop/*", r#"capabilities = ["read", "update"]"#),
+        ("flags", "flags", r#"capabilities = ["read"]"#),
+        ("no-payroll", "payroll", r#"capabilities = ["deny"]"#),
+        ("no-cards", "shop/cards", r#"capabilities = ["deny"]"#),
+        ("read-cards", "shop/cards", r#"capabilities = ["read"]"#),
+        (
+            "few-fields",
+            "shop/cards",
+            "capabilities = [\"read\", \"update\"]\ndenied_parameters = { \"data\" = [] }",
+        ),
+    ] {
+        let policy = format!("path \"secret/data/{path}\" {{\n{rule}\n}}");
+        api.set(&format!("sys/policies/acl/{name}"), json!({"policy": policy})).await;
+    }
 }
 
 #[tokio::test]
@@ -21,7 +54,7 @@ async fn demoted_user_cannot_renew() {
         api.set("auth/userpass/users/lead", user).await;
         let auth = api.auth("auth/userpass/login/lead", json!({"password": "p"})).await;
         renew(&api, &auth, 200).await;
-        api.set("auth/userpass/users/lead", demotion).await;
+        stop_renewals(&api, "auth/userpass/users/lead", demotion, "a login no longer gives the").await;
         renew(&api, &auth, 400).await;
     }
 }
@@ -38,7 +71,10 @@ async fn restricted_or_deleted_token_role_stops_renewals() {
         api.set(path, json!({"allowed_policies": "prod", "renewable": true})).await;
         let auth = api.auth("auth/token/create/job", json!({})).await;
         renew(&api, &auth, 200).await;
-        api.send(ADMIN, method, path, change, 204).await;
+        match method {
+            "POST" => stop_renewals(&api, path, change, "role").await,
+            _ => drop(api.send(ADMIN, method, path, change, 204).await),
+        }
         renew(&api, &auth, 400).await;
     }
 }
@@ -53,21 +89,40 @@ async fn removed_period_no_longer_applies() {
     assert!(renew(&api, &auth, 200).await.unwrap() <= 600);
 }
 
+/// Regression test: any added policy made the running tokens unrenewable.
 #[tokio::test]
-async fn renewal_fails_after_the_source_gains_a_policy() {
+async fn a_token_renews_with_its_own_rights_unless_it_would_escape_a_restriction() {
     let api = Api::start().await;
-    api.set("auth/userpass/users/lead", json!({"password": "p"})).await;
-    api.set("auth/approle/role/shop", json!({"role_id": "shop"})).await;
+    write_policies(&api).await;
+    api.set("auth/userpass/users/lead", json!({"password": "p", "token_policies": "shop"})).await;
+    api.set("auth/approle/role/shop", json!({"role_id": "shop", "token_policies": "shop"})).await;
     for (source, login, credentials) in [
         ("auth/userpass/users/lead", "auth/userpass/login/lead", json!({"password": "p"})),
         ("auth/approle/role/shop", "auth/approle/login", api.secret_id(json!({})).await),
     ] {
-        for (equivalent, extended) in [("default", "shop"), ("Shop,default", "shop,no-prod")] {
-            let auth = api.auth(login, credentials.clone()).await;
-            api.set(source, json!({"token_policies": equivalent})).await;
+        let auth = api.auth(login, credentials.clone()).await;
+        for harmless in ["Shop,default", "shop,no-payroll", "shop,missing", "shop,flags"] {
+            assert_eq!(notices(&api, source, json!({"token_policies": harmless})).await, "");
             renew(&api, &auth, 200).await;
-            api.set(source, json!({"token_policies": extended})).await;
+        }
+        api.send(token(&auth), "GET", "secret/data/flags", Value::Null, 403).await;
+
+        let later = api.auth(login, credentials).await;
+        stop_renewals(&api, source, json!({"token_policies": "shop"}), "no longer gives the policy flags")
+            .await;
+        renew(&api, &later, 400).await;
+        for restriction in ["no-cards", "read-cards", "few-fields"] {
+            renew(&api, &auth, 200).await;
+            stop_renewals(&api, source, json!({"token_policies": ["shop", restriction]}), restriction).await;
             renew(&api, &auth, 400).await;
+            for harmless in [json!({"token_ttl": "15m"}), json!({"token_policies": "shop"})] {
+                assert_eq!(notices(&api, source, harmless).await, "");
+            }
         }
     }
+    // Vault's CLI shows only the warnings in a body.
+    let write = api.0.admin(Method::POST, "/v1/auth/approle/role/shop/policies");
+    let write = write.header("x-vault-request", "true").header("user-agent", "Go-http-client/1.1");
+    let written = expect(write.json(&json!({"token_policies": "other"})), 200).await;
+    assert!(written["warnings"].to_string().contains("no longer gives the policy shop"), "{written}");
 }

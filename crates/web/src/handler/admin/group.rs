@@ -11,16 +11,21 @@ use hyperion_vault_audit::Action;
 use hyperion_vault_core::auth::SettingKind;
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
 use hyperion_vault_core::policy::call::{self, IdentityPath, Selector};
+use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_pipeline::Call;
 
 use super::edits::Edits;
 use super::{kept, links};
+use crate::display;
 use crate::failure::{HandlerError, HandlerResult};
 use crate::frontend::WebUi;
 use crate::handler::access::permissions;
 use crate::notice::{Notice, NoticeKind};
 use crate::session::User;
 use crate::view::{AdminPage, Block, Input, Link, Table};
+
+const EXTERNAL_MEMBERS: &str =
+    "You can only remove members. A login adds them again while the provider has them in the group.";
 
 /// The group that a request addresses, and the subjects that can be its members.
 struct Target {
@@ -62,6 +67,14 @@ impl Target {
         members
             .iter()
             .map(|id| name(id).map_or_else(|| id.to_string(), |subject| subject.label().to_owned()))
+            .collect()
+    }
+
+    fn member_ends(&self, group: &IdentityDetails, now: Timestamp) -> Vec<Link> {
+        let ids = Vec::from_iter(group.member_ends.iter().map(|(id, _)| *id));
+        let named = self.names(SubjectKind::Person, &ids).into_iter().zip(&group.member_ends);
+        named
+            .map(|(name, (_, end))| Link::plain(format!("{name}: ends {}", display::until(*end, now))))
             .collect()
     }
 
@@ -115,9 +128,16 @@ async fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, 
     ];
     if group.identity.is_external {
         let alias = group.identity.aliases.iter().map(|alias| Link::plain(alias.name.as_str())).collect();
-        let members =
-            target.names(SubjectKind::Person, &group.member_entities).into_iter().map(Link::plain).collect();
-        page.blocks.push(Block::Facts(vec![("Name at the provider", alias), ("Members", members)]));
+        let mut facts = vec![("Name at the provider", alias)];
+        let ends = target.member_ends(group, user.now);
+        facts.extend((!ends.is_empty()).then_some(("Counts for other logins", ends)));
+        let members = target.names(SubjectKind::Person, &group.member_entities);
+        if members.is_empty() {
+            facts.push(("Members", Vec::new()));
+        } else {
+            inputs.push(Input::choices("members", "Members", &[], members).hint(EXTERNAL_MEMBERS));
+        }
+        page.blocks.push(Block::Facts(facts));
     } else {
         inputs.push(target.member_input(SubjectKind::Person, &group.member_entities));
         inputs.push(target.member_input(SubjectKind::Group, &group.member_groups));
@@ -201,7 +221,7 @@ async fn save(
         return Err(AppError::Conflict("enter a name that no other group has".to_owned()).into());
     }
     let mount = ui.auth_methods.login(edits.value("method"))?;
-    let input = IdentityInput {
+    let mut input = IdentityInput {
         policies: edits.list("policies"),
         roles: edits.list("roles"),
         is_external: target.group.is_none().then_some(mount.is_some()),
@@ -210,6 +230,15 @@ async fn save(
         member_groups: member_ids(ui, user, (target, SubjectKind::Group), edits.list("groups"), call).await?,
         ..IdentityInput::default()
     };
+    if let Some(group) = target.group.as_ref().filter(|group| group.identity.is_external)
+        && let Some(kept) = input.member_entities.take()
+    {
+        let members = Vec::from_iter(group.member_entities.iter().map(ToString::to_string));
+        if !kept.iter().all(|id| members.contains(id)) {
+            return Err(AppError::Invalid("add members at the identity provider".to_owned()).into());
+        }
+        input.removed_entities = members.into_iter().filter(|id| !kept.contains(id)).collect();
+    }
     call.audit.set_name(name);
     request::expect_revision(request::seen_revision().or(Some(revision::ABSENT.to_owned())));
     let written = ui.identities.write(&permit, &input, &mut call.audit).await?;

@@ -156,7 +156,10 @@ impl Config {
         entity: &Identity,
         reader: &IdentityReader<'_>,
     ) -> Result<Constraints, AppError> {
-        let groups = reader.groups_of(entity).map_err(|error| match error {
+        // An enforcement outlasts the rights of a group that has lapsed.
+        let mut member = entity.clone();
+        member.groups.extend(entity.lapsed_groups());
+        let groups = reader.groups_of(&member).map_err(|error| match error {
             ResolveError::Failed(error) => error,
             ResolveError::Missing | ResolveError::Unusable(_) => {
                 AppError::denied("permission denied: the entity's groups cannot be determined")

@@ -15,10 +15,10 @@ use hyperion_vault_core::state::table::identities::UniqueKey;
 use hyperion_vault_core::state::token_index::{TokenGroups, TokenProfile};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
-use super::is_covered;
+use super::comparison::lost_rights;
 use crate::access::identity::IdentityReader;
 use crate::access::logins::sessions::Standing;
-use crate::access::logins::{Logins, MountedAuthMethod, group_mappings};
+use crate::access::logins::{Logins, MountedAuthMethod, login_rights};
 use crate::access::token_selection::TokenSelection;
 use crate::error::AppError;
 
@@ -156,11 +156,17 @@ impl Logins {
         };
         let view = self.replica.view();
         let reader = IdentityReader::caching(&view, &self.grants);
-        let mapped = Vec::from_iter(group_mappings(&reader, mounted.name(), false, &names)?.into_values());
         let at_login = grant.groups.iter().chain(&grant.unmapped_groups).flatten().map(AuthName::as_str);
         let left = Vec::from_iter(at_login.filter(|name| !names.contains(name)));
         let has_left_external = !reader.external_groups(&mounted.mount().api_accessor(), &left)?.is_empty();
-        Ok(has_left_external || (!left.is_empty() && !is_covered(&role.token, &mapped, grant)))
+        if has_left_external || left.is_empty() {
+            return Ok(has_left_external);
+        }
+        match login_rights(&reader, (mounted.name(), mounted.method()), role.token.clone(), &names, None) {
+            // A login would exceed the limits on roles or policies.
+            Err(AppError::Invalid(_)) => Ok(true),
+            current => Ok(lost_rights(grant, &current?.token).is_some()),
+        }
     }
 
     async fn revoke_contradicted(

@@ -1,4 +1,4 @@
-//! Applies changes of external groups at a renewal, which may only narrow access.
+//! Applies changes of external groups at a renewal, which may only confirm or narrow access.
 //!
 //! Joining a group takes a login, because its rights may need a second factor. So does leaving one whose rules restrict
 //! others.
@@ -7,86 +7,110 @@ use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::Verified;
-use hyperion_vault_core::identity::{Identity, ResolvedEntity};
+use hyperion_vault_core::identity::{Identity, IdentityKind, ResolvedEntity};
 use hyperion_vault_core::policy::Acl;
 use hyperion_vault_core::service_token::TokenGrant;
+use hyperion_vault_core::state::table::identities::UniqueKey;
 use hyperion_vault_core::time::Timestamp;
 
-use crate::access::identity::{EntityLogin, IdentityReader, ResolveError};
+use crate::access::identity::{
+    AccountState, Certainty, DirectoryAnswer, EntityLogin, IdentityReader, Joining, ResolveError,
+};
 use crate::access::logins::issue::login_alias;
+use crate::access::logins::linked::usable_account;
 use crate::access::logins::{Logins, MountedAuthMethod};
 use crate::access::service_tokens::renewal_refused;
 use crate::error::AppError;
 
+/// A token, with what directories have just said about its holder.
+pub(super) struct Rechecked<'a> {
+    pub mounted: &'a MountedAuthMethod,
+    pub grant: &'a TokenGrant,
+    /// From the token's own auth method, if that is a directory.
+    pub own: Option<&'a Verified>,
+    pub linked: &'a [DirectoryAnswer],
+}
+
+#[derive(Default)]
+pub(super) struct GroupChanges {
+    /// The token's entity, if the answers change it.
+    pub entity: Option<Identity>,
+    pub has_left: bool,
+    pub needs_login: bool,
+}
+
 impl Logins {
+    /// Also asks the directories of the holder's other logins.
+    ///
     /// # Errors
     /// [`AppError::Invalid`] if the token must not outlive its groups.
-    pub(super) async fn leave_groups(
+    pub(super) async fn update_groups(
         &self,
         mounted: &MountedAuthMethod,
-        verified: &Verified,
+        own: Option<&Verified>,
         grant: &TokenGrant,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        let plan =
-            |reader: IdentityReader<'_>, now| self.group_changes((mounted, verified), grant, reader, now);
+        let Some(id) = grant.entity else { return Ok(()) };
+        let stored = IdentityReader::caching(&self.replica.view(), &self.grants)
+            .find(IdentityKind::Entity, UniqueKey::Id(id))?;
+        let linked = match stored.filter(|stored| stored.identity.is_linked()) {
+            Some(stored) => self.ask_linked_directories(mounted, &stored.identity).await?,
+            None => Vec::new(),
+        };
+        if own.is_none() && linked.is_empty() {
+            return Ok(());
+        }
+        let rechecked = Rechecked { mounted, grant, own, linked: &linked };
+        let plan = |reader: IdentityReader<'_>, now| {
+            self.group_changes(&rechecked, reader, now).map(|changes| (changes.entity, changes.needs_login))
+        };
         let needs_login = self.identities().update_entity(audit, plan).await?;
         if needs_login { Err(groups_changed()) } else { Ok(()) }
     }
 
-    /// Returns the token's entity without the groups that it has left, if there are any, and whether it needs a new login.
     pub(super) fn group_changes(
         &self,
-        (mounted, verified): (&MountedAuthMethod, &Verified),
-        grant: &TokenGrant,
+        &Rechecked { mounted, grant, own, linked }: &Rechecked<'_>,
         reader: IdentityReader<'_>,
         now: Timestamp,
-    ) -> Result<(Option<Identity>, bool), AppError> {
-        let Some(own) = grant.entity else { return Ok((None, false)) };
-        let alias = login_alias(mounted, verified);
-        let login = EntityLogin::new(&alias, mounted.mount(), &grant.metadata, &[])?;
-        let stored = reader.resolve(own).map_err(unusable)?;
-        let after_login = login.preview(reader, &*self.entropy, now)?;
-        if after_login.id != stored.entity.id {
+    ) -> Result<GroupChanges, AppError> {
+        let Some(id) = grant.entity else { return Ok(GroupChanges::default()) };
+        let stored = reader.resolve(id).map_err(unusable)?.entity;
+        let mut after_login = stored.clone();
+        if let Some(verified) = own {
+            let alias = login_alias(mounted, verified);
+            let login = EntityLogin::new(&alias, mounted.mount(), &grant.metadata, &[])?;
+            after_login = login.preview(reader, &*self.entropy, now)?;
+        }
+        if after_login.id != stored.id {
             return Err(renewal_refused("its user now belongs to another entity; log in again"));
         }
-        let groups = &stored.entity.groups & &after_login.groups;
-        let has_left = stored
-            .groups
-            .iter()
-            .any(|group| stored.entity.groups.contains(&group.id) && !groups.contains(&group.id));
-        let mut kept = Identity { groups, ..stored.entity.clone() };
-        // Reviews and guards take the next login's groups from these names.
-        let accessor = mounted.mount().api_accessor();
-        let own_aliases = kept.aliases.iter_mut().filter(|own| own.mount_accessor.as_str() == accessor);
-        for names in own_aliases.filter_map(|own| own.reported_groups.as_mut()) {
-            names.retain(|name| alias.groups.iter().any(|group| group == name.as_str()));
+        for answer in linked {
+            reader.apply_answer(&mut after_login, answer, Joining::Allowed, now)?;
         }
-        if has_left && verified.has_partial_groups {
-            return Err(renewal_refused(
-                "an anonymous search does not find all its groups; set binddn and bindpass",
-            ));
+        let own_answer = match own {
+            Some(verified) => Some(own_answer(reader, (mounted, verified), &stored, &after_login)?),
+            None => None,
+        };
+        let mut former = stored.clone();
+        let mut kept = stored.clone();
+        let mut has_left = false;
+        for answer in own_answer.iter().chain(linked) {
+            let groups = reader.groups_from(&stored, &answer.mount_accessor)?;
+            reader.apply_answer(&mut kept, answer, Joining::Forbidden, now)?;
+            has_left |= !groups.is_subset(&kept.groups);
+            if matches!(answer.account, AccountState::Usable { .. }) {
+                former.groups.extend(groups);
+            }
         }
-        if has_left && self.exceeds(reader, grant, &kept, &stored.entity)? {
+        if has_left && self.exceeds(reader, grant, &kept, &former)? {
             return Err(groups_changed());
         }
-        let needs_login = self.adds_restrictions(reader, (mounted, grant), &kept, &after_login)?;
-        Ok((has_left.then_some(kept), needs_login))
-    }
-
-    /// Whether a login would bring a rule or an MFA enforcement that the token's holder now escapes.
-    fn adds_restrictions(
-        &self,
-        reader: IdentityReader<'_>,
-        (mounted, grant): (&MountedAuthMethod, &TokenGrant),
-        now: &Identity,
-        after_login: &Identity,
-    ) -> Result<bool, AppError> {
-        let config = self.mfa_config()?;
-        let met = config.constraints(mounted.mount(), now, &reader)?;
-        let needed = config.constraints(mounted.mount(), after_login, &reader)?;
-        Ok(needed.keys().any(|name| !met.contains_key(name))
-            || (now.groups != after_login.groups && self.exceeds(reader, grant, now, after_login)?))
+        // A login would bring a rule or an MFA enforcement that the token's holder now escapes.
+        let needs_login = self.adds_mfa(reader, mounted, &kept, &after_login)?
+            || (kept.groups != after_login.groups && self.exceeds(reader, grant, &kept, &after_login)?);
+        Ok(GroupChanges { entity: (kept != stored).then_some(kept), has_left, needs_login })
     }
 
     /// Whether the token may do something with fewer groups that it may not do with more.
@@ -108,6 +132,25 @@ impl Logins {
         };
         Ok(acl(fewer)?.exceeds(&*acl(more)?))
     }
+}
+
+/// Fails if the search may have missed a group, because that could be one which restricts the token.
+fn own_answer(
+    reader: IdentityReader<'_>,
+    (mounted, verified): (&MountedAuthMethod, &Verified),
+    stored: &Identity,
+    after_login: &Identity,
+) -> Result<DirectoryAnswer, AppError> {
+    let mount_accessor = mounted.mount().api_accessor();
+    let certainty = if verified.has_partial_groups { Certainty::Partial } else { Certainty::Full };
+    if certainty == Certainty::Partial
+        && !reader.groups_from(stored, &mount_accessor)?.is_subset(&after_login.groups)
+    {
+        return Err(renewal_refused(
+            "an anonymous search does not find all its groups; set binddn and bindpass",
+        ));
+    }
+    Ok(DirectoryAnswer { mount_accessor, account: usable_account(mounted, verified, certainty) })
 }
 
 fn unusable(error: ResolveError) -> AppError {

@@ -7,10 +7,9 @@ use hyperion_vault_core::identity::{Alias, IdentityKind};
 use hyperion_vault_core::service_token::{TokenGrant, TokenMetadata};
 use hyperion_vault_core::state::table::identities::UniqueKey;
 
-use super::{grants_same_rights, is_covered};
 use crate::access::identity::IdentityReader;
 use crate::access::logins::sessions::Standing;
-use crate::access::logins::{Logins, MountedAuthMethod, group_mappings};
+use crate::access::logins::{Logins, MountedAuthMethod, login_rights};
 use crate::error::AppError;
 
 impl Logins {
@@ -43,16 +42,17 @@ impl Logins {
         if last.groups_claim != role.groups_claim || has_same_groups(grant, alias) {
             return Ok(Standing::Confirmed);
         }
-        let groups = Vec::from_iter(
-            group_mappings(&reader, mounted.name(), false, &alias.last_groups())?.into_values(),
-        );
-        Ok(if !is_covered(&role.token, &groups, grant) {
-            Standing::Refused
-        } else if grants_same_rights(&role.token, &groups, grant) {
-            Standing::Confirmed
-        } else {
-            Standing::Outdated
-        })
+        match login_rights(
+            &reader,
+            (mounted.name(), mounted.method()),
+            role.token,
+            &alias.last_groups(),
+            None,
+        ) {
+            // A login would exceed the limits on roles or policies.
+            Err(AppError::Invalid(_)) => Ok(Standing::Refused),
+            current => Ok(Standing::after(self.compare(reader, grant, &current?.token)?.as_ref())),
+        }
     }
 
     /// Whether `role` admits only groups that the login with `last` did not report.

@@ -5,10 +5,10 @@ use hyperion_vault_core::identity::ResolvedEntity;
 use hyperion_vault_core::policy::{Denied, Principal};
 use hyperion_vault_core::state::{Bearer, login_role};
 
-use super::{current_groups, find_source};
+use super::find_source;
 use crate::access::identity::{IdentityReader, RightsReader};
+use crate::access::logins::Logins;
 use crate::access::logins::issue::policies;
-use crate::access::logins::{Logins, with_group_rights};
 use crate::access::service_tokens::TokenRef;
 use crate::error::AppError;
 
@@ -48,8 +48,9 @@ impl Logins {
                 settings = token;
                 entity = Some(resolved);
             } else if grant.groups.is_some() && grant.unmapped_groups.is_some() {
-                let groups = current_groups(&self.settings, &path, &grant)?;
-                settings = with_group_rights(settings, groups.into_iter())?;
+                let Some(mounted) = self.mounted(path.as_str())? else { return Ok(None) };
+                settings =
+                    self.possible_rights(reader, (&mounted, &source), &grant)?.pop().unwrap_or(settings);
             } else {
                 return Ok(None);
             }
