@@ -48,7 +48,7 @@ async fn replay(native: &NativeApi, endpoint: Endpoint, receipt: Receipt, call: 
             return response::value(StatusCode::OK, rotated);
         }
         Endpoint::UpdateSecret => {
-            let is_applied = request::parse_is_applied(call)?;
+            let (_, is_applied) = request::parse_update(call)?;
             let change = request::parse_change(call.json().await?, &name, &principal, None, is_applied)?;
             let permit = principal.authorize_all(&change.operations(), &name)?;
             secrets.replay_update(permit, change, receipt, &mut call.audit).await?

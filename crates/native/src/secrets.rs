@@ -2,6 +2,7 @@
 
 pub(crate) mod request;
 pub(crate) mod response;
+mod sources;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,14 +16,15 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::secrets::{SecretChange, Secrets, VerifyOutcome};
 use hyperion_vault_app_governance::projects::Projects;
-use hyperion_vault_audit::{AccessEffect, Action as AuditAction};
+use hyperion_vault_audit::AccessEffect;
 use hyperion_vault_core::policy::{Action, Operation, SecretPermit};
 use hyperion_vault_core::secret::VersionNumber;
 use hyperion_vault_crypto::Plaintext;
 use hyperion_vault_pipeline::query::parse_flag;
 use hyperion_vault_pipeline::{Call, RequestError, respond};
 
-use crate::projects::layers_header;
+use self::sources::Sources;
+use crate::projects::describe_environment;
 use crate::{HandlerResult, if_match, lookalike};
 
 pub(crate) async fn create(secrets: &Secrets, mounts: &SecretMounts, call: &mut Call) -> HandlerResult {
@@ -34,27 +36,9 @@ pub(crate) async fn create(secrets: &Secrets, mounts: &SecretMounts, call: &mut 
     principal.authorize(Action::Create, &name)?;
     let new = request::parse_new(body, &name, &principal)?;
     let permit = principal.authorize_all(new.operations(), &name)?;
-    let source = match source {
-        Some(text) => {
-            let (at_source, from) = mounts.locate(&principal, &text)?;
-            let from = at_source
-                .mount
-                .name(&from)
-                .map_err(|error| AppError::Invalid(format!("`source` {error}")))?;
-            at_source.authorize(Action::Read, &from)?;
-            Some((at_source, from))
-        }
-        None => None,
-    };
+    let sources = Sources::authorize(source.as_slice(), mounts, &principal)?;
     let response = response::value(StatusCode::CREATED, secrets.create(permit, new, &mut call.audit).await?)?;
-    if let Some((at_source, from)) = &source {
-        // Offboarding follows the copied values by this second record.
-        call.audit.continue_change();
-        call.audit.record_before_change().await.map_err(AppError::from)?;
-        call.audit.begin_next(AuditAction::SecretCopy);
-        call.audit.set_secrets_in([(&at_source.mount, from), (&principal.mount, &name)]);
-        call.audit.set_key_copy();
-    }
+    sources.record(&principal, &name, call).await?;
     Ok(lookalike::with_warning(response, name.as_str(), mounts, &principal, call))
 }
 
@@ -74,14 +58,19 @@ pub(crate) async fn read(secrets: &Secrets, projects: &Projects, call: &mut Call
     let name = request::parse_parameter(call)?;
     let permit = reader.permit(&name)?;
     let (version, part) = request::parse_read(call)?;
-    let layers =
-        if call.headers.contains_key(LAYERS_HEADER) { layers_header(projects, &permit)? } else { None };
+    let wants_environment = call.headers.contains_key(LAYERS_HEADER);
+    let environment = if wants_environment { projects.environment_of(&permit)? } else { None };
     let opened = match version {
         Some(number) if secrets.is_past(&name, number)? => {
             secrets.read_past(call.optional_principal()?.as_ref(), &name, number).await?
         }
         version => secrets.read(permit, version).await?,
     };
+    // A value must not be merged with the layers or overrides of another environment that had its name.
+    if wants_environment && projects.environment_of(&reader.permit(&name)?)? != environment {
+        let message = "the environment was changed during the read; try again";
+        return Err(AppError::unavailable(message, "concurrent change of a project").into());
+    }
     let opened = match part {
         request::Part::Whole => opened,
         request::Part::Field(field) => opened.field(&field)?,
@@ -93,15 +82,15 @@ pub(crate) async fn read(secrets: &Secrets, projects: &Projects, call: &mut Call
     };
     call.audit.version(opened.version.get());
     let mut response = response::value(StatusCode::OK, opened)?;
-    if let Some(layers) = layers {
-        response.headers_mut().insert(LAYERS_HEADER, layers);
+    if let Some(environment) = environment {
+        describe_environment(environment, response.headers_mut())?;
     }
     Ok(response)
 }
 
 pub(crate) async fn update(secrets: &Secrets, mounts: &SecretMounts, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
-    let is_applied = request::parse_is_applied(call)?;
+    let (sources, is_applied) = request::parse_update(call)?;
     let name = request::parse_parameter(call)?;
     // The body decides which of the two is needed.
     principal
@@ -113,7 +102,9 @@ pub(crate) async fn update(secrets: &Secrets, mounts: &SecretMounts, call: &mut 
     let change = request::parse_change(body, &name, &principal, expected, is_applied)?
         .by_reader(call.is_read_address_allowed() && principal.may(Operation::Read, &name));
     let permit = principal.authorize_all(&change.operations(), &name)?;
+    let sources = Sources::authorize(&sources, mounts, &principal)?;
     let response = apply_change(secrets, permit, change, call).await?;
+    sources.record(&principal, &name, call).await?;
     Ok(lookalike::with_warning(response, name.as_str(), mounts, &principal, call))
 }
 

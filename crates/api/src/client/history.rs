@@ -115,11 +115,7 @@ impl Client {
         options: &PutOptions,
     ) -> Result<SecretMaterial, ClientError> {
         let at = self.locate(name).await?;
-        // The server would look for a bare source in the mount of the destination.
-        let is_ambiguous = FullPath::is_full(name) && !FullPath::is_full(source);
-        let source =
-            if is_ambiguous { FullPath::of(self.mount(), source).to_string() } else { source.to_owned() };
-        let path = Path::new("/v1/secrets").with(&[("source", source.as_str())]);
+        let path = Path::new("/v1/secrets").with(&[("source", &self.source_of(name, source))]);
         let body = write::create_material(at.name(), material, options)?;
         let result = at.client.execute(ApiRequest::keyed(Method::POST, path).with(body)).await;
         if result.as_ref().is_err_and(|error| error.has_code(ErrorCode::UnknownParameter)) {
@@ -138,6 +134,34 @@ impl Client {
         let at = self.locate(name).await?;
         let body = write::update_material(material, options)?;
         at.request(ApiRequest::keyed(Method::PUT, at.secret()?).with(body)).await
+    }
+
+    /// `PUT /v1/secrets/{name}?source=`: replaces the value with one that has parts of the `sources`, so that offboarding
+    /// follows them. An older server updates the secret without those records.
+    pub async fn update_material_from(
+        &self,
+        sources: &[&str],
+        name: &str,
+        material: &Material,
+    ) -> Result<SecretMetadata, ClientError> {
+        let at = self.locate(name).await?;
+        let path = sources
+            .iter()
+            .fold(at.secret()?, |path, source| path.with(&[("source", &self.source_of(name, source))]));
+        let options = PutOptions::default();
+        let body = write::update_material(Some(material), &options)?;
+        match at.request(ApiRequest::keyed(Method::PUT, path).with(body)).await {
+            Err(error) if error.has_code(ErrorCode::UnknownParameter) => {
+                self.update_material(name, Some(material), &options).await
+            }
+            result => result,
+        }
+    }
+
+    /// The server would look for a bare source in the mount of the destination.
+    fn source_of(&self, destination: &str, source: &str) -> String {
+        let is_ambiguous = FullPath::is_full(destination) && !FullPath::is_full(source);
+        if is_ambiguous { FullPath::of(self.mount(), source).to_string() } else { source.to_owned() }
     }
 
     /// `PATCH /v1/secrets/{name}`: applies a JSON merge patch to a map.

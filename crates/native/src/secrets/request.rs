@@ -185,12 +185,12 @@ fn to_plaintext(text: Option<SecretText>) -> Option<Plaintext> {
     text.map(|text| Plaintext::from(text.expose().as_bytes()))
 }
 
-/// Returns `true` for `?apply=false`, which means that the rotation target already has the password.
-pub(crate) fn parse_is_applied(call: &Call) -> Result<bool, AppError> {
-    let [apply] = call.query(["apply"])?;
+/// Returns each `?source=`, and `true` for `?apply=false`, which means that the rotation target already has the password.
+pub(crate) fn parse_update(call: &Call) -> Result<(Vec<String>, bool), AppError> {
+    let (sources, [apply]) = call.query_with_repeated("source", ["apply"])?;
     match apply.as_deref() {
-        None | Some("true") => Ok(false),
-        Some("false") => Ok(true),
+        None | Some("true") => Ok((sources, false)),
+        Some("false") => Ok((sources, true)),
         Some(_) => Err(AppError::Invalid("apply must be true or false".to_owned())),
     }
 }
