@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::files::{Files, Place};
 use super::framework::Framework;
-use super::repository::{Scripts, is_committed};
+use super::repository::{Scripts, is_committed, is_in_repository, text_of};
 
 /// The variables that must stay in each file.
 pub(super) type Remaining = BTreeMap<PathBuf, BTreeSet<String>>;
@@ -35,12 +35,7 @@ impl Cleanup {
         for &path in &imported {
             let file = path.display();
             let user = scripts.user_of(path).map(Path::display);
-            cleanup.warnings.extend(user.iter().map(|user| {
-                format!(
-                    "warning: {user} names {file}, and what reads that file directly will not see changes in the vault; \
-                     in Compose, replace env_file with the variables' names under environment"
-                )
-            }));
+            cleanup.warnings.extend(user.as_ref().map(|user| script_warning(&user.to_string(), path)));
             let reason = match (user, is_committed(path)) {
                 (Some(user), _) => Some(format!("{user} names it")),
                 (None, Some(true)) => {
@@ -55,10 +50,10 @@ impl Cleanup {
                 (Some(reason), _) => cleanup.advice.push(format!("Keep {file}: {reason}")),
                 (None, Some(keys)) => {
                     let keys: Vec<_> = keys.iter().map(String::as_str).collect();
-                    cleanup.advice.push(format!("Once it works, reduce {file} to {}", keys.join(", ")));
+                    cleanup.advice.push(format!("Once `run` works, reduce {file} to {}", keys.join(", ")));
                 }
                 (None, None) if framework == Some(Framework::Symfony) && path.ends_with(".env") => {
-                    cleanup.advice.push(format!("Once it works, empty {file}: Symfony needs the file"));
+                    cleanup.advice.push(format!("Once `run` works, empty {file}: Symfony needs the file"));
                 }
                 (None, None) => unneeded.push(file.to_string()),
             }
@@ -66,18 +61,32 @@ impl Cleanup {
         for path in files.paths(Place::Repository) {
             cleanup.advice.push(format!("Keep {}: your program still loads it", path.display()));
         }
+        cleanup.advice.extend(reminders(&imported));
         if !unneeded.is_empty() {
             cleanup
                 .advice
-                .push(format!("Once it works with them moved aside, delete {}", unneeded.join(", ")));
-        }
-        if !imported.is_empty() {
-            cleanup
-                .advice
-                .push("Comments were not imported. Change any secret that is in Git's history.".to_owned());
+                .push(format!("Once `run` works without the files, delete {}", unneeded.join(", ")));
         }
         cleanup
     }
+}
+
+fn script_warning(script: &str, file: &Path) -> String {
+    let is_compose = script.ends_with(".yaml") || script.ends_with(".yml");
+    let advice = if is_compose { "; in Compose, replace env_file with environment" } else { "" };
+    format!("warning: {script} names {}, which will not get the vault's changes{advice}", file.display())
+}
+
+/// Returns what deleting the `imported` files would lose, and what it would not remove.
+fn reminders(imported: &BTreeSet<&Path>) -> Option<String> {
+    let has_comments = |text: String| text.lines().any(|line| line.trim_start().starts_with('#'));
+    let comments = imported.iter().any(|path| text_of(path).is_none_or(has_comments));
+    let history = imported.iter().any(|path| is_in_repository(path));
+    let sentences =
+        [(comments, "Comments were not imported."), (history, "Change any secret that is in Git's history.")];
+    let sentences =
+        Vec::from_iter(sentences.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text));
+    (!sentences.is_empty()).then(|| sentences.join(" "))
 }
 
 fn is_linked(path: &Path, files: &Files) -> bool {

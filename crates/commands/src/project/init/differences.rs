@@ -26,6 +26,7 @@ pub(super) fn find(files: &Files, contents: &Contents) -> Vec<String> {
             format!("note: {keys} will have real line breaks, where loaders such as django-environ keep \\n as text")
         }));
     }
+    remarks.extend(lacking(files, &placed));
     for (name, definitions) in &placed {
         remarks.extend(changed_references(name, definitions, files, contents));
         remarks.extend(unselected_mode(name, files));
@@ -38,7 +39,7 @@ fn left_in_files(files: &Files, placed: &Placed<'_>) -> Vec<String> {
     let mut remarks = Vec::new();
     for path in files.paths(Place::Repository) {
         remarks.push(format!(
-            "note: {} is committed, so your program goes on loading it; if it holds secrets, --shared imports it",
+            "note: {} is committed, so it is not imported; if it holds secrets, pass --shared",
             path.display()
         ));
     }
@@ -57,9 +58,7 @@ fn new_precedence(files: &Files, placed: &Placed<'_>) -> Vec<String> {
     let moved = || placed.values().flatten().filter(|found| found.moves());
     let mut remarks = Vec::new();
     if moved().next().is_some() {
-        remarks.push(
-            "note: unlike a .env file, `run` overrides variables that the machine already sets".to_owned(),
-        );
+        remarks.push("note: `run` overrides variables that the machine already sets".to_owned());
     }
     let inherited: BTreeMap<_, _> = environment().collect();
     let replaced = moved().filter(|found| {
@@ -118,25 +117,45 @@ fn unselected_mode(name: &str, files: &Files) -> Option<String> {
     })
 }
 
-/// Compares an environment with the default one.
+/// Without a framework, names the variables of `.env` and `.env.local` that only the default environment gets.
+fn lacking(files: &Files, placed: &Placed<'_>) -> Vec<String> {
+    let Some(default) = files.default_environment().filter(|_| files.framework.is_none()) else {
+        return Vec::new();
+    };
+    let mut environments = BTreeMap::<String, Vec<&str>>::new();
+    for (name, definitions) in placed.iter().filter(|(name, _)| **name != default && !files.is_base(name)) {
+        let inherited = placed.get(BASE).filter(|_| files.inherits_base(name));
+        let is_missing =
+            |key: &str| definitions.iter().chain(inherited.into_iter().flatten()).all(|own| own.key != key);
+        let moved = placed.get(default).into_iter().flatten().filter(|found| found.moves());
+        let unnamed = moved.filter(|found| {
+            let is_local = found.path.ends_with(".env.local");
+            match is_missing(found.key) {
+                true => is_local || files.guessed.contains(found.path),
+                // Nobody expects a personal override to replace production's own value.
+                false => is_local && found.outcome == Outcome::Vault,
+            }
+        });
+        if let Some(keys) = names(unnamed) {
+            environments.entry(keys).or_default().push(name);
+        }
+    }
+    let remark = |(keys, names): (String, Vec<&str>)| {
+        format!("note: {} will not get {default}'s {keys}", names.join(", "))
+    };
+    environments.into_iter().map(remark).collect()
+}
+
+/// Compares a framework's mode with the default environment.
 fn other_modes(
     name: &str,
     definitions: &[Definition<'_>],
     files: &Files,
     placed: &Placed<'_>,
 ) -> Option<String> {
-    let default = files.default_environment().filter(|default| *default != name && !files.is_base(name))?;
+    files.framework?;
+    let default = files.default_environment().filter(|default| *default != name)?;
     let moved = placed.get(default)?.iter().filter(|found| found.moves());
-    if files.framework.is_none() {
-        let inherited = placed.get(BASE).filter(|_| files.inherits_base(name));
-        let is_missing =
-            |key: &str| definitions.iter().chain(inherited.into_iter().flatten()).all(|own| own.key != key);
-        let unnamed = moved.filter(|found| {
-            found.path.ends_with(".env.local")
-                || (files.guessed.contains(found.path) && is_missing(found.key))
-        });
-        return Some(format!("note: {name} does not get {default}'s {}", names(unnamed)?));
-    }
     let differing =
         moved.filter(|found| !definitions.iter().any(|own| own.key == found.key && own.path == found.path));
     let run = ShellCommand::program("run").option("-e", name);

@@ -6,17 +6,17 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_formats::{Entries, Variables, Warning, keys};
-use serde::Serialize;
 use zeroize::Zeroizing;
 
 use super::cleanup::Remaining;
 use super::files::{Files, PRODUCTION};
 use super::placement::{Contents, Definition, Outcome};
 use super::plan::Input;
-use crate::output::{or_dash, printable};
+use super::preview::Row;
+use crate::output::printable;
 use crate::project::environment::{Stored, are_equal, includes, material_of};
-use crate::project::{Environment, FILE_NAME, Personal, restriction_warning};
-use crate::secret::{check_limits, import_note};
+use crate::project::{Environment, Personal, restriction_warning};
+use crate::secret::check_limits;
 
 #[derive(Default)]
 pub(super) struct Draft {
@@ -24,32 +24,6 @@ pub(super) struct Draft {
     pub(super) remaining: Remaining,
     pub(super) rows: Vec<Row>,
     pub(super) remarks: BTreeSet<String>,
-}
-
-/// One line of the preview.
-#[derive(Clone, Default, Serialize)]
-pub(super) struct Row {
-    environment: String,
-    personal: bool,
-    name: Option<String>,
-    file: Option<String>,
-    note: Option<String>,
-}
-
-impl Row {
-    fn without_file(environment: &str, name: Option<&str>, note: &str) -> Row {
-        Row {
-            environment: environment.to_owned(),
-            name: name.map(str::to_owned),
-            note: Some(note.to_owned()),
-            ..Row::default()
-        }
-    }
-
-    pub(super) fn cells(&self) -> [String; 4] {
-        let label = format!("{}{}", self.environment, if self.personal { " (personal)" } else { "" });
-        [label, or_dash(self.name.as_ref()), or_dash(self.file.as_ref()), or_dash(self.note.as_ref())]
-    }
 }
 
 impl Draft {
@@ -98,26 +72,31 @@ impl Draft {
     }
 
     /// Adds the variables of an environment to the preview.
-    pub(super) fn describe(&mut self, name: &str, definitions: &[Definition<'_>]) {
+    pub(super) fn describe(&mut self, name: &str, definitions: &[Definition<'_>], expands: bool) {
         for &Definition { key, entry, path, outcome } in definitions {
-            let note = match outcome {
+            let is_imported = matches!(outcome, Outcome::Vault | Outcome::Personal);
+            let reasons = match outcome {
                 Outcome::Committed => continue,
-                Outcome::TestRunner => "left to the test runner".to_owned(),
+                Outcome::TestRunner => vec!["left to the test runner".to_owned()],
                 Outcome::Stays(reason) => {
                     self.remaining.entry(path.to_owned()).or_default().insert(key.to_owned());
-                    format!("stays in the file: {reason}")
+                    vec![format!("stays in the file: {reason}")]
                 }
                 Outcome::Vault | Outcome::Personal => {
-                    self.remarks.extend(entry.warnings().iter().copied().filter_map(hint));
-                    import_note(entry, None)
+                    self.remarks.extend(entry.warnings().iter().filter_map(|it| hint(*it, expands)));
+                    entry.warnings().iter().map(|it| reason(*it, expands).to_owned()).collect()
                 }
             };
+            let line = entry.line().filter(|_| is_imported).map(|line| format!("line {line} "));
+            let note = (!reasons.is_empty()).then(|| line.unwrap_or_default() + &reasons.join("; "));
             self.rows.push(Row {
+                is_imported,
+                reasons,
                 environment: name.to_owned(),
                 personal: outcome == Outcome::Personal,
                 name: Some(key.to_owned()),
                 file: Some(path.display().to_string()),
-                note: Some(note).filter(|note| !note.is_empty()),
+                note,
             });
         }
         if definitions.iter().all(|definition| definition.outcome == Outcome::Committed) {
@@ -223,8 +202,7 @@ impl Draft {
         } else if !unshared.is_empty() {
             let command = ShellCommand::new("env set").option("-e", name).literal("NAME");
             self.remarks.insert(format!(
-                "warning: your {} will not be in the vault for {name}; to give colleagues and CI a value, run \
-                 `{command}` later",
+                "warning: your {} will not be in the vault for {name}; to share a value, run `{command}`",
                 unshared.join(", ")
             ));
         }
@@ -269,12 +247,16 @@ fn collect(definitions: &[Definition<'_>], outcome: Outcome) -> anyhow::Result<E
     Ok(entries)
 }
 
-fn hint(warning: Warning) -> Option<String> {
+fn reason(warning: Warning, expands: bool) -> &'static str {
+    match warning == Warning::Variable && expands {
+        true => "`run` replaces ${NAME}, even in single quotes, leaves $NAME and refuses ${NAME:-default}",
+        false => warning.as_str(),
+    }
+}
+
+fn hint(warning: Warning, expands: bool) -> Option<String> {
     if warning == Warning::Variable {
-        return Some(format!(
-            "hint: `run` replaces ${{NAME}} if you add expand = true to {FILE_NAME}. It then does so even in single-quoted \
-             values, refuses ${{NAME:-default}} and leaves $NAME as it is"
-        ));
+        return (!expands).then(|| "hint: --expand makes `run` replace ${NAME}".to_owned());
     }
     let dialect = "hint: --dialect node or --dialect compose reads the files as that program does";
     warning.depends_on_dialect().then(|| dialect.to_owned())

@@ -118,6 +118,7 @@ pub(super) struct Files {
     /// Whether the user asked for `base` to be a layer.
     shares_base: bool,
     pub(super) shares_local: bool,
+    skipped: Vec<String>,
     pub(super) remarks: Vec<String>,
 }
 
@@ -162,6 +163,9 @@ impl Files {
         match search.framework {
             Some(framework) => files.add_modes(framework, &found, search),
             None => files.add_by_name(&found, search)?,
+        }
+        if !files.skipped.is_empty() {
+            files.remarks.push(format!("skipped {} (--file imports any file)", files.skipped.join(", ")));
         }
         ensure!(files.environments.len() <= ENVIRONMENTS_MAX, "more than {ENVIRONMENTS_MAX} environments");
         let unnamed = [Kind::Plain, Kind::Personal(None)];
@@ -240,7 +244,7 @@ impl Files {
             let place = search.place_of(file);
             self.environments.values_mut().for_each(|layers| layers.insert(0, Layer::new(file, place)));
         } else if !self.environments.is_empty() {
-            self.remarks.push(format!("note: {file} becomes dev; if the others build on it, pass --shared"));
+            self.remarks.push(format!("note: if the other files build on {file}, pass --shared"));
         }
         if !has_development {
             self.environments.insert("dev".to_owned(), vec![Layer::new(file, Place::Vault)]);
@@ -303,7 +307,7 @@ impl Files {
     }
 
     fn skip(&mut self, file: &str) {
-        self.remarks.push(format!("skipped {file}; --file NAME=FILE imports any file"));
+        self.skipped.push(file.to_owned());
     }
 
     /// An environment that might be production is never the default.

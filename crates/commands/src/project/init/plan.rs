@@ -1,5 +1,7 @@
 //! Compares the files of `init` with the vault, and checks everything that could stop it halfway.
 
+use std::ops::Range;
+
 use hyperion_vault_api::client::Client;
 use hyperion_vault_formats::Entries;
 
@@ -33,6 +35,10 @@ pub(super) struct Plan {
     pub(super) draft: Draft,
     changes: Changes,
     registration: Registration,
+    /// Replaces the steps of the registration, which has three for each environment.
+    summary: Option<String>,
+    /// The position of those steps among all.
+    registered: Range<usize>,
     inheritance: Option<Inheritance>,
     /// What to do with the files afterwards.
     pub(super) advice: Vec<String>,
@@ -67,12 +73,13 @@ impl Plan {
                 false => changes.skipped.push(name.clone()),
             }
         }
-        for name in list_names(client, project).await?.iter().filter(|name| !changes.imported.contains(name))
-        {
-            draft.remarks.insert(format!(
-                "note: {project}/{name} is already in the vault; if it belongs to another project, pass --name"
-            ));
+        let mut existing = list_names(client, project).await?;
+        existing.retain(|name| !changes.imported.contains(name));
+        if !existing.is_empty() {
+            let advice = if input.is_new { "; if that is another project, pass --name" } else { "" };
+            draft.remarks.insert(format!("note: {project} already has {}{advice}", existing.join(", ")));
         }
+        let summary = changes.summary(project);
         let registration = Registration::plan(client, project, std::mem::take(&mut changes.wanted)).await?;
         let inheritance =
             Inheritance::plan(client, project, files, &changes.skipped, &mut draft.remarks).await;
@@ -82,7 +89,15 @@ impl Plan {
         draft.remarks.extend(registration.warnings().iter().cloned());
         draft.remarks.extend(differences::find(files, contents));
         draft.remarks.extend(cleanup.warnings);
-        Ok(Plan { draft, changes, registration, inheritance, advice: cleanup.advice })
+        Ok(Plan {
+            draft,
+            changes,
+            registration,
+            summary,
+            registered: 0..0,
+            inheritance,
+            advice: cleanup.advice,
+        })
     }
 
     /// Gives the owner access to what they could not read, and plans again with its real content. If that fails, they
@@ -135,11 +150,13 @@ impl Plan {
         }
     }
 
-    /// Adds a line to `steps` for each change that it has made.
-    pub(super) async fn apply(&self, client: &Client, steps: &mut Vec<String>) -> anyhow::Result<()> {
+    /// Adds a line to `steps` for each change that it has made, also if it fails.
+    pub(super) async fn apply(&mut self, client: &Client, steps: &mut Vec<String>) -> anyhow::Result<()> {
+        let start = steps.len();
         if self.changes.filled.is_empty() || !self.registration.steps().is_empty() {
             self.registration.apply(client, steps).await?;
         }
+        self.registered = start..steps.len();
         if let Some(ownership) = &self.changes.ownership {
             steps.extend(ownership.take(client, &self.changes.unwritable).await?);
         }
@@ -150,11 +167,23 @@ impl Plan {
         if let Some(inheritance) = &self.inheritance {
             steps.extend(inheritance.apply(client).await);
         }
-        for (environment, personal) in &self.draft.personal {
+        for (_, personal) in &self.draft.personal {
             personal.save()?;
-            steps.push(format!("saved your personal overrides for {} on this machine", environment.map()));
         }
+        let maps = Vec::from_iter(self.draft.personal.iter().map(|(environment, _)| environment.map()));
+        steps.extend(
+            (!maps.is_empty()).then(|| format!("saved your personal overrides for {}", maps.join(", "))),
+        );
         Ok(())
+    }
+
+    /// Shortens the steps of a run that has succeeded.
+    pub(super) fn summarize(&self, steps: &[String]) -> Vec<String> {
+        let mut steps = steps.to_vec();
+        if let Some(summary) = &self.summary {
+            steps.splice(self.registered.clone(), [summary.clone()]);
+        }
+        steps
     }
 }
 
@@ -173,7 +202,7 @@ impl Changes {
         }
         let mut definitions = place(layers, input.files, input.contents);
         definitions.extend(hidden_by_runner(layers, input.files, input.contents));
-        draft.describe(name, &definitions);
+        draft.describe(name, &definitions, input.project.expand);
         let entries = draft.shared(input, &environment, &definitions, stored.as_ref())?;
         let none = Entries::default();
         let shared = entries.as_ref().or(stored.as_ref().map(|stored| &stored.entries)).unwrap_or(&none);
@@ -220,6 +249,20 @@ impl Changes {
             }
         }
         Ok(None)
+    }
+
+    /// Returns `None` unless the registration only creates environments. An adoption changes who owns existing secrets.
+    fn summary(&self, project: &str) -> Option<String> {
+        let mut created = Vec::new();
+        for (name, entries) in &self.wanted {
+            if entries.is_some() {
+                created.push(format!("{project}/{name}"));
+            } else {
+                self.ownership.as_ref()?.environment(name)?.read_role.as_ref()?;
+            }
+        }
+        let noun = if created.len() == 1 { "environment" } else { "environments" };
+        (!created.is_empty()).then(|| format!("created {noun} {}", created.join(", ")))
     }
 
     fn access_remark(&self) -> Option<String> {

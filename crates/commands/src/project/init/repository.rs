@@ -16,10 +16,14 @@ pub(super) fn text_of(path: &Path) -> Option<String> {
     fs::read_to_string(path).ok()
 }
 
+pub(super) fn is_in_repository(path: &Path) -> bool {
+    std::path::absolute(path).is_ok_and(|path| path.ancestors().any(|folder| folder.join(".git").exists()))
+}
+
 /// Whether Git tracks the file. Returns `None` if it is in a repository, but Git gives no answer.
 pub(super) fn is_committed(path: &Path) -> Option<bool> {
     let path = std::path::absolute(path).ok()?;
-    if !path.ancestors().any(|folder| folder.join(".git").exists()) {
+    if !is_in_repository(&path) {
         return Some(false);
     }
     let mut git = Command::new("git");

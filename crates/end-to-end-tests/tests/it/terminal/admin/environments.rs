@@ -98,7 +98,8 @@ fn init_checks_everything_first_and_overwrites_nothing() {
     assert!(!vault.home().join(FILE).exists());
 
     cli.ok("mount create team");
-    cli.expect(&format!("{init} --shared --mount team"), 0, "only /team/wiki/prod");
+    cli.expect(&format!("{init} --shared --mount team"), 0, "created environments wiki/dev, wiki/prod");
+    cli.expect("role list", 0, "/team/wiki/prod");
     cli.expect("init --yes --shared", 0, "wiki/prod already exists");
     cli.save(".env.prod", "KEY=stale\n");
     cli.expect("init --yes --shared", 1, "other variables");
@@ -186,7 +187,7 @@ fn init_keeps_production_apart_and_names_what_is_not_shared() {
     ] {
         assert!(shown.contains(words), "{words}: {shown}");
     }
-    cli.expect("init --file qa=.env --dry-run", 0, "wiki/prod is already in the vault");
+    cli.expect("init --file qa=.env --dry-run", 0, "wiki already has dev, prod");
 }
 
 #[test]
@@ -217,10 +218,12 @@ fn offboarding_follows_copies_without_history() {
     cli.ok("env create demo --from dev --yes");
     cli.ok("env create blank --from dev --names-only");
     cli.ok("secret cp --no-history wiki/dev wiki/copy");
+    cli.ok("env create promoted --yes");
+    cli.ok("env copy KEY --from dev --to promoted --yes");
     let report = cli.ok("user offboard ada --yes");
     assert_eq!(
-        ["wiki/demo", "wiki/copy", "wiki/blank"].map(|name| report.contains(name)),
-        [true, true, false],
+        ["wiki/demo", "wiki/copy", "wiki/promoted", "wiki/blank"].map(|name| report.contains(name)),
+        [true, true, true, false],
         "{report}"
     );
 

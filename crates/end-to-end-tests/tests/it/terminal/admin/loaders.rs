@@ -88,7 +88,7 @@ impl<'a> Checkout<'a> {
     }
 
     fn follow(&self, advice: &str) {
-        for step in advice.lines().filter(|line| line.starts_with("Once it works")) {
+        for step in advice.lines().filter(|line| line.starts_with("Once `run` works")) {
             let (verb, rest) = step.split_once(", ").unwrap().1.split_once(' ').unwrap();
             match verb {
                 "delete" => rest.split(", ").for_each(|file| fs::remove_file(self.path.join(file)).unwrap()),
@@ -125,7 +125,7 @@ impl<'a> Checkout<'a> {
         let before = observe(false);
         let preview = self.cli(&format!("init --dry-run{}", self.options));
         for key in exceptions {
-            let is_noted = |line: &str| line.contains(key) && !line.trim_end().ends_with(" -");
+            let is_noted = |line: &str| line.contains(key) && line.starts_with("note: ");
             assert!(preview.lines().any(is_noted), "{key}: {preview}");
         }
         let shown = self.cli(&format!("init --yes{}", self.options));
@@ -164,11 +164,11 @@ fn check_layers(
         }
         let shown = checkout.assert_unchanged(script, modes, &[]);
         // If only `.local` files are left, nothing reaches the vault and every file stays.
-        assert_eq!(shown.contains("Once it works"), committed & 3 != 3, "{shown}");
+        assert_eq!(shown.contains("Once `run` works"), committed & 3 != 3, "{shown}");
         assert!(!shown.contains("from.env"), "{shown}");
         if committed & 3 == 3 {
             let shared = Checkout { options: " --with-local", ..checkout };
-            assert!(shared.assert_unchanged(script, modes, &[]).contains("Once it works"));
+            assert!(shared.assert_unchanged(script, modes, &[]).contains("Once `run` works"));
         }
     }
 }
