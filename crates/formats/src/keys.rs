@@ -1,4 +1,4 @@
-//! Renames the keys of a map, and finds what a rename or removal would break.
+//! Renames the keys of a map, and finds what a rename, copy or removal would break.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -113,7 +113,42 @@ pub struct Stack<'a> {
     pub layers: Vec<(&'a str, &'a Entries)>,
 }
 
-impl Stack<'_> {
+impl<'a> Stack<'a> {
+    /// Returns the definition that wins for each variable.
+    #[must_use]
+    pub fn variables(&self) -> BTreeMap<String, Definition<'a>> {
+        effective(self.layers.iter().copied())
+    }
+
+    /// Describes the references that go wrong if the values `copied` from this environment, whose map is `from`, are
+    /// added to `target`. It names only variables that exist, because any other `${…}` may be part of a password.
+    #[must_use]
+    pub fn copy_warnings(
+        &self,
+        from: &str,
+        copied: &Entries,
+        to: &str,
+        target: &Stack<'_>,
+    ) -> BTreeSet<String> {
+        let known = self.variables();
+        let available = target.variables();
+        let fault = |reference: Reference<'_>| match reference {
+            Reference::Variable(name) => {
+                let name = variable_of(name);
+                let is_lacking = !available.contains_key(&name) && key_of(copied, &name).is_none();
+                (is_lacking && known.contains_key(&name)).then(|| format!("{name}, which {to} does not have"))
+            }
+            Reference::Secret { name, .. } => is_same(self.mount, name, from)
+                .then(|| format!("{from} by name, and will still do so in {to}")),
+        };
+        let mut warnings = BTreeSet::new();
+        for (key, entry) in copied.iter() {
+            let faults = find(entry.text()).filter_map(|(reference, _)| fault(reference));
+            warnings.extend(faults.map(|fault| format!("{key} refers to {fault}")));
+        }
+        warnings
+    }
+
     /// Describes the references that lose their value if the layer `map` is replaced by `after`.
     #[must_use]
     pub fn removal_warnings(&self, map: &str, after: &Entries) -> BTreeSet<String> {
@@ -121,7 +156,7 @@ impl Stack<'_> {
         let Some((_, before)) = self.layers.iter().find(|(name, _)| is_changed(name)) else {
             return BTreeSet::new();
         };
-        let old = effective(self.layers.iter().copied());
+        let old = self.variables();
         let new = effective(
             self.layers.iter().map(|&(name, old)| (name, if is_changed(name) { after } else { old })),
         );
@@ -166,13 +201,13 @@ impl Stack<'_> {
     }
 }
 
-struct Definition<'a> {
-    layer: &'a str,
-    key: &'a str,
-    entry: &'a Entry,
+/// Where a variable is stored.
+pub struct Definition<'a> {
+    pub layer: &'a str,
+    pub key: &'a str,
+    pub entry: &'a Entry,
 }
 
-/// Returns the definition that wins for each variable.
 fn effective<'a>(layers: impl Iterator<Item = (&'a str, &'a Entries)>) -> BTreeMap<String, Definition<'a>> {
     let mut winners = BTreeMap::new();
     for (layer, entries) in layers {

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, bail};
 use hyperion_vault_api::client::Client;
-use hyperion_vault_api::history::{Material, PutOptions, SecretMaterial};
+use hyperion_vault_api::history::{Material, SecretMaterial};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_formats::{Entries, OutputFormat, read_map, write};
@@ -72,15 +72,26 @@ impl Stored {
         self.secret.version
     }
 
+    /// Returns a client whose writes fail if the map has changed since it was read.
+    pub(super) fn if_unchanged(&self, client: &Client) -> Client {
+        client.if_unchanged(&self.secret)
+    }
+
     /// Returns the new version. Fails if the map has changed since it was read.
     pub(super) async fn replace(&self, client: &Client, entries: &Entries) -> anyhow::Result<u64> {
+        self.replace_from(client, entries, &[]).await
+    }
+
+    /// Like [`Stored::replace`], for entries with values that were copied from the maps `sources`.
+    pub(super) async fn replace_from(
+        &self,
+        client: &Client,
+        entries: &Entries,
+        sources: &[&str],
+    ) -> anyhow::Result<u64> {
         let name = self.name();
         let material = material_of(entries)?;
-        match client
-            .if_unchanged(&self.secret)
-            .update_material(name, Some(&material), &PutOptions::default())
-            .await
-        {
+        match client.if_unchanged(&self.secret).update_material_from(sources, name, &material).await {
             Ok(changed) => Ok(changed.version),
             Err(error) if error.status() == Some(PRECONDITION_FAILED) => {
                 bail!("{name} changed in the meantime and was not overwritten; rerun the command")

@@ -83,6 +83,58 @@ fn exports_imports_and_comparisons_keep_values_inherited() {
 }
 
 #[test]
+fn copies_show_their_effects_and_no_value() {
+    replay("copy");
+}
+
+#[test]
+fn a_copy_writes_only_what_its_preview_showed() {
+    let vault = start();
+    let cli = Cli::admin(&vault);
+    cli.save(".env.staging", "A=staging\n");
+    cli.save(".env.prod", "B=prod\n");
+    cli.ok("init --name shop --yes");
+    let copy = shell_line(&["env", "copy", "--missing", "--from", "staging", "--to", "prod"]);
+    // A colleague's change happens while the prompt is open.
+    for (environment, name, code, message) in [
+        ("staging", "A", 1, "the plan has changed"),
+        ("staging", "NEW", 1, "the plan has changed"),
+        ("prod", "A", 1, "the plan has changed"),
+        ("staging", "B", 0, "updated shop/prod (version 3)"),
+    ] {
+        let change = shell_line(&["env", "set", "-e", environment, name]);
+        let line = format!(
+            "rm -f shown; (until grep -qs VARIABLE shown; do sleep 0.05; done; echo theirs | {change} >/dev/null; \
+             echo changed-meanwhile) & {copy} > shown; code=$?; cat shown; exit $code"
+        );
+        let (found, shown) = shell_in_pty(&vault, &line, &[("changed-meanwhile", "yes")]);
+        assert!(found == Some(code) && shown.contains(message), "{environment} {name}: {shown}");
+    }
+    assert_eq!(cli.ok("run -e prod -- printenv A B NEW"), "theirs\nprod\ntheirs\n");
+}
+
+/// Regression test: this took 517 words, and the next step was lost among them.
+#[test]
+fn init_is_brief_for_ten_variables() {
+    let vault = start();
+    let cli = Cli::admin(&vault);
+    for name in ["", ".staging", ".prod"] {
+        let plain = String::from_iter((1..=8).map(|number| format!("KEY_{number}=value{name}\n")));
+        cli.save(&format!(".env{name}"), format!("# Settings\n{plain}PORT=80\nURL=pg://${{KEY_1}}\n"));
+    }
+    cli.save(".env.local", "KEY_1=mine\nTOKEN=mine\n");
+    cli.save(".env.example", "KEY_1=\n");
+    let shown = cli.ok("init --name shop --yes");
+    assert!(shown.split_whitespace().count() <= 170, "{shown}");
+    assert!(shown.ends_with("hyperion-vault run -- PROGRAM\n"), "{shown}");
+    for fact in
+        ["URL (.env, .env.prod, .env.staging)", "for PORT", "TOKEN will not be in the vault", "Comments"]
+    {
+        assert!(shown.contains(fact), "{fact}: {shown}");
+    }
+}
+
+#[test]
 fn the_short_help_of_run_fits_on_a_screen() {
     let vault = start();
     let help = String::from_utf8(command(&vault, &["run", "-h"]).output().unwrap().stdout).unwrap();

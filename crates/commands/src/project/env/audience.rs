@@ -1,0 +1,87 @@
+//! Says who can read a value once it is copied to another environment.
+
+use std::collections::BTreeSet;
+
+use hyperion_vault_api::client::{Client, ClientError};
+use hyperion_vault_api::layers::ProjectDetails;
+
+use crate::failure::with_hint;
+use crate::http_status::{DENIED, INVALID, NOT_FOUND};
+use crate::project::{Environment, Project};
+
+const NAMES_MAX: usize = 10;
+
+/// Returns warnings for a copy from the environment `from` to the one that `target` has chosen. Only an owner or an
+/// admin may learn the names of the new readers.
+pub(super) async fn of_copy(client: &Client, target: &Project, from: &str) -> anyhow::Result<Vec<String>> {
+    let project = target.name()?;
+    let to = target.environment()?;
+    let map = to.map();
+    let everyone = format!("everyone who can read {map} will see the copied values");
+    let Some(details) = if_known(client.read_project_details(project).await)? else {
+        return Ok(vec![everyone]);
+    };
+    // The readers of a preview are not listed.
+    let is_listed = |name: &str| details.project.environments.iter().any(|it| it.name == name);
+    let mut warnings = Vec::new();
+    if details.project.can_manage && is_listed(from) && is_listed(&to.name) {
+        warnings.extend(new_readers(client, project, from, &to.name).await?);
+    } else {
+        warnings.push(everyone);
+    }
+    let mut inheriting = inheriting(&details, &to);
+    let previews = if_known(client.list_previews(project).await)?.unwrap_or_default();
+    if previews.iter().any(|preview| preview.environment == to.name) {
+        inheriting.push("its previews".to_owned());
+    }
+    if !inheriting.is_empty() {
+        warnings.push(format!("the copied values also reach what inherits {map}: {}", inheriting.join(", ")));
+    }
+    Ok(warnings)
+}
+
+/// Returns `None` if the folder has not been adopted, or the server is too old.
+fn if_known<T>(result: Result<T, ClientError>) -> anyhow::Result<Option<T>> {
+    match result {
+        Ok(found) => Ok(Some(found)),
+        Err(error) if matches!(error.status(), Some(INVALID | DENIED | NOT_FOUND)) => Ok(None),
+        Err(error) => Err(with_hint(error)),
+    }
+}
+
+async fn new_readers(client: &Client, project: &str, from: &str, to: &str) -> anyhow::Result<Option<String>> {
+    let listing = client.project_members(project).await.map_err(with_hint)?;
+    let readers = |environment: &str| -> BTreeSet<String> {
+        let effective = listing.effective.iter().filter(|it| matches!(it.level.as_str(), "read" | "write"));
+        let effective = effective.map(|it| (&it.environment, &it.kind, &it.name));
+        // An older server lists only the holders of the roles.
+        let holders = listing.access.members.iter().map(|it| (&it.environment, &it.kind, &it.name));
+        let holders =
+            holders.chain(listing.access.credentials.iter().map(|it| (&it.environment, &it.kind, &it.name)));
+        let all = effective.chain(holders.filter(|_| listing.effective.is_empty()));
+        all.filter(|(of, ..)| *of == environment)
+            .map(|(_, kind, name)| format!("{kind} {}", listing.known_as.get(name).unwrap_or(name)))
+            .collect()
+    };
+    let mut names = Vec::from_iter(readers(to).difference(&readers(from)).cloned());
+    if names.len() > NAMES_MAX {
+        let others = names.drain(NAMES_MAX..).len();
+        names.push(format!("and {others} more"));
+    }
+    Ok((!names.is_empty())
+        .then(|| format!("these cannot read {from}, but will see the copied values: {}", names.join(", "))))
+}
+
+/// Names the environments and projects that have `layer` as a layer.
+fn inheriting(details: &ProjectDetails, layer: &Environment) -> Vec<String> {
+    let map = layer.map();
+    let environments = details.layers.iter().filter(|(_, layers)| layers.iter().any(|it| it.path == map));
+    let mut names = Vec::from_iter(environments.map(|(name, _)| name.clone()));
+    names.extend(
+        details.shares.get(&layer.name).into_iter().flatten().map(|name| format!("the project {name}")),
+    );
+    if details.inherited.contains(&layer.name) && !details.project.can_manage {
+        names.push("any environments that you cannot see".to_owned());
+    }
+    names
+}

@@ -1,0 +1,210 @@
+//! `env copy`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{bail, ensure};
+use clap::{ArgGroup, Args};
+use hyperion_vault_api::client::Client;
+use hyperion_vault_formats::keys::{Definition, Stack, key_of};
+use hyperion_vault_formats::{Entries, Variables};
+
+use super::impact::read_layers;
+use super::import::{self, Exported, Report, Row};
+use super::write::{Outcome, WriteOptions, precedence_warnings, read_stored};
+use super::{audience, check_name};
+use crate::confirm::confirm;
+use crate::failure::UsageError;
+use crate::output::{self, or_dash, table};
+use crate::project::environment::{Stored, are_equal, material_of};
+use crate::project::{Project, parse_selection, restriction_warning, show_preview};
+use crate::secret::check_limits;
+
+/// Copy variables from one environment to another.
+///
+/// Shows a preview without values and asks for confirmation. Copies the team's values, inherited ones too, and never your
+/// personal overrides. A reference stays a reference, and a value that the target already inherits stays inherited.
+#[derive(Args)]
+#[command(
+    group(ArgGroup::new("selection").required(true)),
+    after_help = "Examples:
+  hyperion-vault env copy SMTP_HOST SMTP_PORT --from staging --to prod
+  hyperion-vault env copy --missing --from staging --to prod --dry-run"
+)]
+pub(super) struct CopyArgs {
+    /// Variable names
+    #[arg(value_name = "KEY", group = "selection")]
+    names: Vec<String>,
+    /// Copy every variable that the target neither sets nor inherits
+    #[arg(long, group = "selection")]
+    missing: bool,
+    /// Environment to read
+    #[arg(long, value_name = "NAME", value_parser = parse_selection)]
+    from: String,
+    /// Environment to change
+    #[arg(long, value_name = "NAME", value_parser = parse_selection)]
+    to: String,
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    options: WriteOptions,
+}
+
+struct Plan {
+    /// The target as it was read.
+    stored: Stored,
+    after: Entries,
+    /// The maps that supply the values to write.
+    sources: BTreeSet<String>,
+    rows: Vec<Row>,
+    warnings: Vec<String>,
+    /// About variables that `run` will refuse.
+    restrictions: Vec<String>,
+}
+
+pub(super) async fn run(client: &Client, project: &Project, args: &CopyArgs) -> anyhow::Result<()> {
+    let CopyArgs { names, from, to, yes, options, .. } = args;
+    names.iter().try_for_each(|name| check_name(name))?;
+    ensure!(from != to, UsageError("--from and --to name the same environment".to_owned()));
+    let mut source = project.clone();
+    source.choose(Some(from))?;
+    let mut target = project.clone();
+    target.choose(Some(to))?;
+
+    let plan = Plan::new(client, &source, &target, args).await?;
+    let map = plan.stored.name().to_owned();
+    let is_same = plan.sources.is_empty();
+    let will_write = !is_same && !options.dry_run;
+    let will_ask = will_write && !yes;
+    plan.show(options, will_ask)?;
+    let mut outcome = Outcome { warnings: plan.warnings.clone(), ..options.outcome(&map) };
+    if will_ask {
+        confirm(false, &format!("{map} will be changed."), "yes")?;
+        // The check-and-set below covers only the target's own map.
+        ensure!(
+            plan.is_like(&Plan::new(client, &source, &target, args).await?),
+            "the plan has changed since the preview, so nothing was copied; rerun the command"
+        );
+    }
+    if will_write {
+        let sources = Vec::from_iter(plan.sources.iter().map(String::as_str));
+        outcome.version = Some(plan.stored.replace_from(client, &plan.after, &sources).await?);
+    }
+    output::print(&options.format, &Report { outcome, variables: plan.rows }, |report| {
+        match report.outcome.version {
+            Some(version) => format!("updated {map} (version {version})"),
+            None if is_same => "already up to date".to_owned(),
+            None => "nothing was changed".to_owned(),
+        }
+    })
+}
+
+impl Plan {
+    async fn new(
+        client: &Client,
+        source: &Project,
+        target: &Project,
+        args: &CopyArgs,
+    ) -> anyhow::Result<Plan> {
+        let from = source.editable_map()?;
+        let to = target.editable_map()?;
+        let source_layers = read_layers(client, source).await?;
+        let stored = read_stored(client, &to).await?;
+        let mut inherited = read_layers(client, target).await?;
+        inherited.retain(|(name, _)| *name != to);
+        let source_stack = stack(client, &source_layers);
+        let mut target_stack = stack(client, &inherited);
+        target_stack.layers.push((to.as_str(), &stored.entries));
+
+        let selected = select(source, source_stack.variables(), &target_stack, args)?;
+        let mut wanted = Entries::default();
+        selected.values().try_for_each(|found| wanted.insert_copy(found.key, found.entry))?;
+        let (after, mut rows) =
+            import::plan(&wanted, &stored.entries, &inherited, &Exported::default(), true)?;
+        check_limits(&to, &material_of(&after)?)?;
+
+        let mut copied = Entries::default();
+        let mut sources = BTreeSet::new();
+        let mut warnings = Vec::new();
+        for row in &mut rows {
+            let name = &row.name;
+            let Some(Definition { layer, entry, .. }) = selected.get(name) else { continue };
+            if text_of(&after, name) == text_of(&stored.entries, name) {
+                continue;
+            }
+            ensure!(!layer.ends_with('/'), "{name} is in the folder {layer}; copy it with `secret cp`");
+            copied.insert_copy(name, entry)?;
+            sources.insert((*layer).to_owned());
+            warnings.extend(precedence_warnings(target, name)?);
+            if source.personal()?.get(name).is_some() {
+                warnings.push(format!("this copies the team's {name}, not your personal one"));
+            }
+            let origin = (*layer != from).then(|| format!("from {layer}"));
+            row.note =
+                origin.into_iter().chain(row.note.take()).reduce(|one, other| format!("{one}; {other}"));
+        }
+        warnings.extend(source_stack.copy_warnings(&from, &copied, &to, &target_stack));
+        if !sources.is_empty() {
+            warnings.extend(audience::of_copy(client, target, &args.from).await?);
+        }
+        let restrictions =
+            copied.iter().filter_map(|(name, entry)| restriction_warning(&to, name, entry.text())).collect();
+        Ok(Plan { stored, after, sources, rows, warnings, restrictions })
+    }
+
+    fn show(&self, options: &WriteOptions, will_ask: bool) -> anyhow::Result<()> {
+        if self.rows.is_empty() {
+            return Ok(());
+        }
+        let rows =
+            self.rows.iter().map(|row| [row.name.clone(), row.change.to_owned(), or_dash(row.note.as_ref())]);
+        let warnings = self.warnings.iter().map(|warning| format!("warning: {warning}"));
+        let remarks = Vec::from_iter(warnings.chain(self.restrictions.iter().cloned()));
+        show_preview(&options.format, will_ask, &table(["VARIABLE", "CHANGE", "NOTE"], rows), &remarks)
+    }
+
+    fn is_like(&self, other: &Plan) -> bool {
+        self.rows == other.rows && self.warnings == other.warnings && are_equal(&self.after, &other.after)
+    }
+}
+
+fn stack<'a>(client: &'a Client, layers: &'a [(String, Entries)]) -> Stack<'a> {
+    let layers = layers.iter().map(|(name, entries)| (name.as_str(), entries));
+    Stack { mount: client.mount(), layers: layers.collect() }
+}
+
+fn text_of<'a>(entries: &'a Entries, variable: &str) -> Option<&'a str> {
+    Some(entries.get(key_of(entries, variable)?)?.text())
+}
+
+/// Keeps the `variables` of the source that the command asks for. One that it lacks fails the whole command.
+fn select<'a>(
+    source: &Project,
+    mut variables: BTreeMap<String, Definition<'a>>,
+    target: &Stack<'_>,
+    args: &CopyArgs,
+) -> anyhow::Result<BTreeMap<String, Definition<'a>>> {
+    if args.missing {
+        let present = target.variables();
+        variables.retain(|name, _| !present.contains_key(name));
+        return Ok(variables);
+    }
+    let names = args.names.iter().map(|name| Variables::default().for_key(name));
+    let names: BTreeSet<String> = names.collect::<Result<_, _>>()?;
+    let absent =
+        Vec::from_iter(names.iter().map(String::as_str).filter(|name| !variables.contains_key(*name)));
+    if !absent.is_empty() {
+        let personal = source.personal()?;
+        let advice = match absent.iter().any(|name| personal.get(name).is_some()) {
+            true => "personal overrides are never copied".to_owned(),
+            false => format!("`{}` shows the names", source.command("env list").option("-e", &args.from)),
+        };
+        bail!(
+            "{} has no variable {}, so nothing was copied; {advice}",
+            source.editable_map()?,
+            absent.join(", ")
+        );
+    }
+    variables.retain(|name, _| names.contains(name));
+    Ok(variables)
+}
