@@ -10,6 +10,9 @@ use self::draft::{Draft, Intent, Place};
 #[allow(dead_code, unreachable_pub)]
 mod draft;
 
+/// Replaces the web UI's type, which the parser does not use.
+pub struct History;
+
 /// Replaces the web UI's type, which the parser only carries.
 pub struct Plaintext(String);
 
@@ -42,7 +45,14 @@ fn check_round_trip(place: &Place, draft: &Draft) {
 }
 
 pub fn seeds() -> Vec<Vec<u8>> {
-    ["0::KEY,text,3-ab,42", "1:a/b:%C3%A4%2C%3A,json,,", "2:a:,copy-1,,", "0::,show,1,", "0::A,remove,1,"]
-        .map(Vec::from)
-        .into()
+    [
+        "0::KEY,text,3-ab,42",
+        "1:a/b:%C3%A4%2C%3A,json,,",
+        "2:a:,copy-1,,",
+        "0::,show,1,",
+        "0::A,remove,1,",
+        "0::A,restore-2,,",
+    ]
+    .map(Vec::from)
+    .into()
 }

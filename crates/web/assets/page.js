@@ -252,6 +252,7 @@
     // Empty fields show nothing, and their user may be away to fetch a value.
     if (cells.length && cells.every((cell) => cell.firstElementChild.value === '')) return
     for (const cell of cells) cell.firstElementChild.hidden = true
+    find('.about .open')?.remove()
     find('#conceal')?.click()
   }
   for (const name of ['htmx:load', 'input', 'keydown', 'pointerdown']) {
@@ -265,6 +266,7 @@
     if (!code || location.hash.length < 2 || find(':target')) return
     code.value = location.hash.slice(1)
     code.closest('.field').hidden = true
+    find('[name=with][value=token]')?.click()
     history.replaceState(null, '', location.pathname)
   }
   takeCode()

@@ -1,7 +1,7 @@
 //! Builds page, redirect and download responses.
 
 use axum::body::Body;
-use axum::http::header::{CONTENT_DISPOSITION, LOCATION, REFRESH, SET_COOKIE};
+use axum::http::header::{ACCEPT, CONTENT_DISPOSITION, LOCATION, REFRESH, SET_COOKIE};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
 use base64::Engine as _;
@@ -35,6 +35,11 @@ const PATH_ENCODE_SET: AsciiSet = CONTROLS
 /// Selects a fragment for htmx requests and a full page otherwise.
 pub(crate) fn render_mode(headers: &HeaderMap) -> RenderMode {
     if headers.contains_key("hx-request") { RenderMode::Fragment } else { RenderMode::Page }
+}
+
+/// Whether the request comes from the script that copies a value, rather than from a form.
+pub(crate) fn wants_text(headers: &HeaderMap) -> bool {
+    headers.get(ACCEPT).is_some_and(|accept| accept == "text/plain")
 }
 
 pub(crate) fn render_view(status: StatusCode, view: &dyn View, render_mode: RenderMode) -> HandlerResult {

@@ -53,6 +53,7 @@ async fn put(vault: &Vault, name: &str, value: &str) {
 
 fn sign_in(browser: &mut Browser, vault: &Vault, token: &str) {
     browser.open(&format!("http://{}/", vault.address()));
+    browser.eval("document.querySelector('[name=with][value=token]').click()");
     browser.fill("#token", token);
     browser.press("Enter");
     browser.wait_for("location.pathname === '/ui/secrets/'");

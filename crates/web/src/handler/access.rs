@@ -3,6 +3,7 @@
 mod check;
 mod panels;
 pub(super) mod permissions;
+mod project_roles;
 mod reviewer;
 mod tables;
 mod tokens;

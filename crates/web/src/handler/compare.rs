@@ -3,9 +3,11 @@
 //! Values stay on the server until they are revealed, but comparing them requires read access.
 
 mod caution;
+mod clipboard;
 mod draft;
 mod editor;
 mod environments;
+mod history;
 mod key;
 mod layers;
 mod outcome;
@@ -88,7 +90,6 @@ fn blank(frame: Frame, query: &Form, posted: &Form) -> Result<Compare, AppError>
         after: after.and_then(|after| usize::try_from(after).ok()).unwrap_or(0),
         project,
         projects: Vec::new(),
-        project_search: query.text("name").trim().to_owned(),
         owners: Vec::new(),
         previews: Vec::new(),
         links: Vec::new(),
@@ -193,8 +194,10 @@ impl WebUi {
         let mut unstored = changed.to_vec();
         if names.contains("") {
             unstored.extend(inheritance.further_rows());
+            compare.editor.offers_history =
+                !compare.project.is_empty() && sides.iter().any(history::is_visible);
             if let [only] = sides.as_slice() {
-                compare.links.splice(0..0, environments::links_of(only)?);
+                compare.links.splice(0..0, environments::settings_link(only)?);
             }
         }
         names.extend(changed.iter().map(|place| place.name.clone()));
@@ -232,7 +235,7 @@ impl WebUi {
         Ok(())
     }
 
-    /// Suggests folders. Until something is selected, it also lists the projects and searches their keys.
+    /// Suggests folders. Until something is selected, it also lists the projects, and searches their names and keys.
     async fn offer_choices(
         &self,
         user: &User,
@@ -249,13 +252,13 @@ impl WebUi {
         compare.projects = recorded.iter().map(|project| projects::row(mount, project)).collect();
         compare.projects.extend(projects::suggested(mount, &listed, &recorded, user.is_admin()));
         compare.links = Vec::from_iter(user.is_admin().then(|| projects::new_link(mount, "")));
-        if !compare.search.is_empty() {
+        if !compare.search.is_empty() && compare.after == 0 {
             match search::keys(self, user, &listed, compare, call).await {
                 Ok(found) => compare.found_keys = Some(found),
                 Err(failure) => compare.problem = Some(failure.into_problem()?.message),
             }
         }
-        let wanted = &compare.project_search;
+        let wanted = &compare.search;
         compare.projects.retain(|it| wanted.is_empty() || split_at_match(&it.path, wanted).is_some());
         Ok(())
     }

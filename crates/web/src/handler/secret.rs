@@ -5,7 +5,6 @@ mod changes;
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
-use axum::http::header::ACCEPT;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{ChangedKeys, ListedVersion, OpenedSecret, VersionTag};
 use hyperion_vault_audit::Action as AuditAction;
@@ -197,7 +196,7 @@ pub(super) async fn read_secret(
 }
 
 async fn copy(ui: &WebUi, user: &User, name: &SecretName, key: &str, call: &mut Call) -> HandlerResult {
-    if call.headers.get(ACCEPT).is_none_or(|accept| accept != "text/plain") {
+    if !response::wants_text(&call.headers) {
         // Without JavaScript, reveal the value so that it can be copied manually.
         let open = if key.is_empty() { Open::All } else { Open::Key(key) };
         return reveal(ui, user, name, open, call).await;

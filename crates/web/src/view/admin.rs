@@ -131,6 +131,8 @@ pub enum LinkStyle {
     Warning,
     /// The name of a role or policy, with its kind.
     Grant(&'static str),
+    /// Text on a line of its own.
+    Line,
     /// Leads to more rows, and is shown below its table.
     MoreRows,
 }

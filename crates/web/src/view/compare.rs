@@ -15,8 +15,9 @@ use crate::{display, filters};
 
 /// `GET /ui/compare?project=`, or `?left=&right=` with one `also` for each further side. Both take `q`, `show` and `after`.
 ///
-/// The editor posts its [`Draft`]s to a URL with sides. The buttons `open`, `close`, `drop` and `details` have a [`Place`] as
-/// their value, and `stage`, `generate` and `overwrite` a draft. `rename` takes the fields `panel` and `new_name`. Only `save` writes.
+/// The editor posts its [`Draft`]s to a URL with sides. The buttons `open`, `copy`, `close`, `drop` and `details` have a
+/// [`Place`] as their value, `stage`, `generate` and `overwrite` a draft, and `previous` has `VERSION,PLACE`. `rename` takes the
+/// fields `panel` and `new_name`. Only `save` writes.
 #[derive(Template)]
 #[template(path = "compare.html")]
 pub struct Compare {
@@ -25,8 +26,6 @@ pub struct Compare {
     pub project: String,
     /// Offered until something is selected.
     pub projects: Vec<Project>,
-    /// `?name=`, which selects the projects that contain it.
-    pub project_search: String,
     /// Whom a member can ask for more access.
     pub owners: Vec<String>,
     /// Each with its expiry.
@@ -35,7 +34,7 @@ pub struct Compare {
     pub links: Vec<Link>,
     /// The environments of the project that are not among the sides.
     pub omitted: Vec<String>,
-    /// Selects the keys that contain it.
+    /// Selects the keys that contain it, and without sides also the projects.
     pub search: String,
     pub shown: ComparisonFilter,
     /// The number of rows on earlier pages.
@@ -319,7 +318,7 @@ impl Compare {
 
     fn project_pages(&self) -> Vec<Link> {
         let link = |label, after: usize| {
-            Link::new(label, query_string(&[("name", &self.project_search), ("after", &after.to_string())]))
+            Link::new(label, query_string(&[("q", &self.search), ("after", &after.to_string())]))
         };
         let end = self.after.saturating_add(LIST_SECRETS_MAX);
         let previous =
@@ -367,6 +366,13 @@ impl Compare {
 
     fn renamed_sides(&self, panel: &KeyPanel) -> String {
         Vec::from_iter(panel.renamable.iter().map(|side| self.heading(side))).join(", ")
+    }
+
+    /// Whether a value is shown that is not an unsaved change.
+    fn has_revealed(&self) -> bool {
+        let histories = self.editor.history.iter().chain(self.panel.iter().map(|panel| &panel.history));
+        self.editor.has_revealed()
+            || histories.flat_map(|history| &history.events).any(|event| event.previous.is_some())
     }
 
     fn is_blank(&self, comparison: &Comparison) -> bool {
@@ -456,6 +462,6 @@ impl View for Compare {
 
     /// A reload would lose what the user is typing.
     fn reveals(&self) -> bool {
-        self.editor.has_revealed() && !self.may_edit()
+        self.has_revealed() && !self.may_edit()
     }
 }

@@ -6,7 +6,7 @@ use std::fmt;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::Plaintext;
+use super::{History, Plaintext};
 
 const ESCAPED: AsciiSet = NON_ALPHANUMERIC.remove(b'_').remove(b'-').remove(b'/');
 
@@ -24,6 +24,9 @@ pub struct Editor {
     pub notes: Vec<String>,
     /// About layers that cannot be read, or about what the reviewed changes do to other keys.
     pub warnings: Vec<String>,
+    pub offers_history: bool,
+    /// The changes to all keys, shown above the table.
+    pub history: Option<History>,
     /// Replaces the table.
     pub review: Option<BTreeMap<Place, Reviewed>>,
 }
@@ -59,6 +62,8 @@ pub enum Intent {
     Rename,
     /// Takes the stored value of the side with this index.
     Copy(usize),
+    /// Takes the key's value in the version with this number.
+    Restore(u64),
 }
 
 /// What a review found out about one change.
@@ -173,6 +178,7 @@ impl Draft {
             Intent::Remove => "remove",
             Intent::Rename => "rename",
             Intent::Copy(side) => &format!("copy-{side}"),
+            Intent::Restore(number) => &format!("restore-{number}"),
         };
         let original = self.original.map(|hash| hash.to_string()).unwrap_or_default();
         format!("{place},{intent},{},{original}", self.seen)
@@ -188,7 +194,11 @@ impl Draft {
             "json" => Intent::Json,
             "remove" => Intent::Remove,
             "rename" => Intent::Rename,
-            copy => Intent::Copy(copy.strip_prefix("copy-")?.parse().ok()?),
+            numbered => match numbered.split_once('-')? {
+                ("copy", side) => Intent::Copy(side.parse().ok()?),
+                ("restore", number) => Intent::Restore(number.parse().ok()?),
+                _ => return None,
+            },
         };
         let draft =
             Draft { original: original.parse().ok(), ..Draft::new(intent, seen, String::new().into()) };
@@ -199,6 +209,7 @@ impl Draft {
         match self.intent {
             Intent::Remove => "remove",
             Intent::Rename => "rename",
+            Intent::Restore(_) => "restore",
             _ if self.seen.is_empty() => "add",
             _ => "replace",
         }

@@ -19,7 +19,7 @@ pub struct SignIn {
     pub has_single_sign_on: bool,
     /// The auth methods that take passwords. If there are several, the form posts one as `method`.
     pub password_methods: Vec<String>,
-    /// The method of a failed attempt.
+    /// The preselected one of them, or empty for the first.
     pub method: String,
     pub with: SignInWith,
     /// Preserved after a failed attempt. Tokens and passwords are never echoed.

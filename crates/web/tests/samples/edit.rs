@@ -1,7 +1,7 @@
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_web::view::{
     Alphabet, Cell, Compare, Comparison, ComparisonFilter, ComparisonRow, Draft, Edit, EditPermissions,
-    Editor, Entry, EnvLine, ExistingSecret, Field, Format, FoundKeys, Frame, Generated, Generator,
+    Editor, Entry, EnvLine, ExistingSecret, Field, Format, FoundKeys, Frame, Generated, Generator, History,
     ImportEffect, Intent, KeyEvent, KeyPanel, Link, Pair, Place, Project, Reviewed, Settings,
 };
 
@@ -46,7 +46,7 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
         sample(
             "05-project-editor",
             Compare {
-                editor: editor(text),
+                editor: Editor { offers_history: true, history: Some(history(text)), ..editor(text) },
                 panel: Some(panel(text)),
                 ..compare(text, Some(comparison(text)))
             },
@@ -155,7 +155,6 @@ fn compare(text: Text, comparison: Option<Comparison>) -> Compare {
         frame: Frame { toast: toast(text, "PRICE_GUARD_TOKEN copied to prod"), ..frame(text) },
         project: if comparison.is_some() { text("orders-api") } else { String::new() },
         projects: Vec::new(),
-        project_search: String::new(),
         owners: strings(text, &["ada"]),
         previews: vec![(Link::new(text("pr-12"), text("/ui/compare?project=shop")), ago(0))],
         links: vec![Link::new("Manage", text("/ui/project?path=orders-api"))],
@@ -273,6 +272,7 @@ fn projects(text: Text) -> Compare {
             keys: vec![(text(LONG_KEY), Link::new(text("orders-api/dev"), "/ui/compare"))],
             is_partial: true,
         }),
+        search: text("r"),
         projects: vec![project("orders-api"), project("team/storefront")],
         sides: vec![Field::default(), Field::default()],
         ..compare(text, None)
@@ -281,14 +281,25 @@ fn projects(text: Text) -> Compare {
 
 fn panel(text: Text) -> KeyPanel {
     KeyPanel {
-        events: vec![KeyEvent {
-            verb: "Changed in",
-            secret: Link::new(text("shop/dev"), text("/ui/secrets/shop/dev")),
-            at: ago(DAY),
-            by: text("ada"),
-            difference: Some(text("/ui/secrets/shop/dev?compare=1")),
-        }],
+        history: History { versions: Vec::new(), ..history(text) },
         renamable: vec![0],
         ..KeyPanel::new(Place::new(0, &text("env"), &text("REGION")))
+    }
+}
+
+fn history(text: Text) -> History {
+    let event = |key, previous| KeyEvent {
+        key: text(key),
+        verb: "changed in",
+        secret: Link::plain(text("shop/dev")),
+        at: ago(DAY),
+        by: text("ada"),
+        before: Some((Place::new(0, &text("env"), &text(key)), 1)),
+        previous,
+        undo: Some(("Undo", text("0:env:REGION,restore-1,,"))),
+    };
+    History {
+        events: vec![event(LONG_KEY, None), event("REGION", Some(plain(text, "eu-west")))],
+        versions: vec![Link::new(text("shop/dev"), text("/ui/secrets/shop/dev#history"))],
     }
 }

@@ -80,6 +80,7 @@ async fn logs_in_with_every_sign_in() {
     expect_code(&cli(&["role", "list"]), 4, "permission denied");
 
     let login = Login::start(&vault, &base, &mut browser);
+    browser.click("Token");
     browser.fill("#token", ADMIN);
     browser.press("Enter");
     expect_code(&login.answer(&mut browser, "Cancel", "You are not logged in"), 1, "cancelled");

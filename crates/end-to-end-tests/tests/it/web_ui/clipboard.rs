@@ -4,6 +4,7 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::browser::{Browser, INSECURE_HOST};
+use super::projects::store;
 use super::put;
 use crate::vault::{ADMIN, Vault};
 
@@ -24,6 +25,7 @@ async fn copies_text_and_binary_values() {
     put(&vault, "text", "pässword").await;
     let binary = json!({"name": "binary", "kind": "manual", "value_base64": "AJ+SlgcA/w=="});
     vault.expect(Method::POST, "/v1/secrets", binary, 201).await;
+    store(&vault, "dev", json!({"PEM": "a\nb"})).await;
     let mut browser = Browser::start(1280, 800);
     let port = vault.address().rsplit(':').next().unwrap();
     for (host, is_secure) in [("127.0.0.1", true), (INSECURE_HOST, false)] {
@@ -36,6 +38,9 @@ async fn copies_text_and_binary_values() {
         assert_eq!(copy(&mut browser, "Copied"), "pässword");
         browser.open(&format!("{base}/secrets/binary"));
         assert_eq!(copy(&mut browser, "copied as base64"), "AJ+SlgcA/w==");
+        browser.open(&format!("{base}/compare?project=shop"));
+        assert_eq!(copy(&mut browser, "Copied"), "a\nb");
+        assert_eq!(browser.eval("!!document.querySelector('.cell')"), false);
         browser.open(&format!("{base}/share?secret=text"));
         browser.click("Create link");
         browser.wait_for("!!document.querySelector('.open') && document.readyState === 'complete'");

@@ -35,8 +35,7 @@ async fn configures_a_directory_and_signs_in_beside_userpass() {
     let mut browser = Browser::start(1280, 800);
     let sign_in = |browser: &mut Browser, password| {
         browser.open(&format!("http://{}/ui/sign-in", vault.address()));
-        browser.click("Username");
-        browser.eval("document.querySelector('#method').value = 'ldap'");
+        // The page opens on the directory, although userpass is enabled too.
         browser.fill("#username", "Ada");
         browser.fill("#password", password);
         browser.press("Enter");

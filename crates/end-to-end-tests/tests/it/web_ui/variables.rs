@@ -6,7 +6,9 @@ use super::compare::{row, save};
 use super::project_owners::{PASSWORD, confirm, log_in, reads, tick};
 use super::projects::{press_like, store, stored};
 use super::tab::Tab;
+use crate::audit_log::records;
 use crate::callers::token_with_permissions;
+use crate::terminal::command;
 use crate::vault::Vault;
 
 const EDITOR: &str = "/ui/compare?project=shop";
@@ -71,16 +73,77 @@ async fn developer_overrides_an_inherited_value_and_undoes_that() {
     bob.press("review", &[]).await.shows("will inherit REGION from shop/base").press("save", &[]).await;
     assert_eq!(row(&bob, "REGION"), "|from base");
 
-    bob.press("details=0::REGION", &[])
-        .await
-        .shows("Removed from")
-        .shows("shop/base#history")
-        .lacks("new_name");
-    bob.open("/ui/secrets/shop/dev?compare=3").await.press("key=REGION", &[]).await;
+    bob.press("details=0::REGION", &[]).await.shows("removed from").shows("left=shop/base").lacks("new_name");
+    bob.press("previous=3,0::REGION", &[]).await.shows(">local<").shows("Hide all");
+    press_like(&mut bob, "stage", "0::REGION,restore-3").await;
+    bob.shows("value of version 3").lacks(">local<");
+    save(&mut bob, &[]).await;
     assert_eq!(stored(&vault, "dev").await["data"]["REGION"], "local");
     press_like(bob.open(DEV).await.press("open=0::NEW", &[]).await, "generate", "0::NEW").await;
     save(&mut bob, &[]).await;
     assert_eq!(stored(&vault, "dev").await["data"]["NEW"].as_str().unwrap().len(), 32);
+}
+
+#[tokio::test]
+async fn values_are_copied_and_changes_undone_in_the_editor() {
+    let Team { vault, mut admin, mut ada, mut bob } = start().await;
+    let last = |action: &str| {
+        let record = records(&vault).into_iter().rfind(|record| record["action"] == action).unwrap();
+        json!([record["name"], record["version"]])
+    };
+    let copy = async |tab: &Tab, cell: &str| {
+        let request = format!("POST {EDITOR}&left=shop/dev&right=shop/prod copy={cell}");
+        let response = tab.api.build(&request).header("accept", "text/plain").send().await.unwrap();
+        (response.status().as_u16(), response.text().await.unwrap())
+    };
+    for (cell, value, source) in [("0::HOST", "dev-host", "shop/dev"), ("0::REGION", "eu-west", "shop/base")]
+    {
+        assert_eq!(copy(&bob, cell).await, (200, value.to_owned()));
+        assert_eq!(last("secret.read"), json!([source, 1]));
+        // Without scripts, the value is shown, but not in a field.
+        bob.open(DEV).await.lacks(value).press(&format!("copy={cell}"), &[]).await.shows(value);
+        bob.lacks(&format!("value:{cell}"));
+    }
+    for (cell, status) in [("1::HOST", 403), ("1::REGION", 403), ("0::ABSENT", 404)] {
+        assert_eq!(copy(&bob, cell).await.0, status, "{cell}");
+    }
+
+    store(&vault, "dev", json!({"HOST": "wrong", "PING": "${HOST}:${PORT}", "NEW": "n"})).await;
+    bob.open(DEV)
+        .await
+        .press("history=open", &[])
+        .await
+        .shows("<code>PORT</code> removed from")
+        .lacks("dev-host");
+    bob.press("previous=1,0::HOST", &[]).await.shows("dev-host").shows("<code>PORT</code>");
+    assert_eq!(last("secret.read"), json!(["shop/dev", 1]));
+    for undo in ["0::HOST,restore-1", "0::PORT,restore-1", "0::NEW,remove"] {
+        press_like(&mut bob, "stage", undo).await;
+        bob.press("history=open", &[]).await;
+    }
+    bob.press("review", &[])
+        .await
+        .shows("that it had in version 1")
+        .lacks("dev-host")
+        .press("save", &[])
+        .await;
+    let restored = json!({"HOST": "dev-host", "PORT": 1, "PING": "${HOST}:${PORT}"});
+    assert_eq!(stored(&vault, "dev").await["data"], restored);
+    assert_eq!(last("secret.roll_back"), json!(["shop/dev", 3]));
+    bob.api.expect(&format!("POST {DEV} draft=0::NEW,restore-9,,&save="), 400).await;
+    store(&vault, "base", json!({"REGION": "us-east"})).await;
+    bob.open(&format!("{EDITOR}&left=shop/base")).await.press("history=open", &[]).await;
+    bob.shows("Previous value").lacks("Undo");
+
+    const PEOPLE: &str = "/ui/access?show=people";
+    let grant = r#"{"kind":"person","name":"bob","access":{"dev":"write","prod":"read"}}"#;
+    ada.api.json(&format!("POST /v1/admin/projects/shop/access {grant}")).await;
+    admin.open(PEOPLE).await.shows("shop: writes dev, reads prod").lacks(">shop-dev<");
+    // A role that allows more than its name says is listed as a role.
+    let widen = ["role", "set", "shop-prod-read", "--allow", "read:*"];
+    assert!(command(&vault, &widen).output().unwrap().status.success());
+    admin.open(PEOPLE).await.shows("shop: writes dev<").shows(">shop-prod-read<");
+    ada.open("/ui/sign-in").await.shows("value=\"password\" checked");
 }
 
 #[tokio::test]
@@ -286,5 +349,9 @@ async fn many_projects_are_paged_and_filtered() {
     }
     tab.open("/ui/compare").await.shows("path=app49").lacks("path=app50").shows("?after=50");
     tab.open("/ui/compare?after=50").await.shows("path=app50").lacks("path=app49").lacks("Next page");
-    tab.open("/ui/compare?name=P5").await.shows("path=app50").shows(">1 project<");
+    tab.open("/ui/compare?q=P5").await.shows("path=app50").shows(">1 project<").lacks("No project");
+    store(&vault, "dev", json!({"APP50_URL": "u"})).await;
+    tab.open("/ui/compare?q=app50").await.shows("path=app50").shows("<mark>APP50</mark>_URL");
+    assert_eq!(tab.html.matches("placeholder=\"Find a").count(), 1);
+    tab.open("/ui/compare?q=absent").await.shows("No project or key contains");
 }

@@ -6,6 +6,7 @@ use hyperion_vault_app_governance::setup::Provider;
 use hyperion_vault_core::mount::{KvVersion, Mount};
 use hyperion_vault_core::policy::call::ListDeletedMounts;
 
+use super::project_roles::ProjectRoles;
 use crate::frontend::WebUi;
 use crate::handler::admin::auth_entry::USERPASS;
 use crate::handler::admin::links::{self, Area};
@@ -23,25 +24,27 @@ pub(super) fn subjects(
     let (title, column, empty): (_, &[_], _) = match kind {
         SubjectKind::Person => (
             "People",
-            &["Name", "Signs in with", "Roles and policies"],
+            &["Name", "Signs in with", "Access"],
             "There are no users, and nobody has used single sign-on.",
         ),
         SubjectKind::Group => (
             "Groups",
-            &["Name", "Members", "Roles and policies"],
+            &["Name", "Members", "Access"],
             "There are no groups. A group gives its roles and policies to its members.",
         ),
         _ => (
             "Login roles",
-            &["Login role", "Logs in with", "Roles and policies"],
+            &["Login role", "Logs in with", "Access"],
             "There are no login roles. With one, a job, pod or server logs in for a short-lived token.",
         ),
     };
-    let rows = all.iter().filter(|subject| subject.kind == kind).map(|subject| {
+    let listed = Vec::from_iter(all.iter().filter(|subject| subject.kind == kind));
+    let roles = ProjectRoles::held_by(ui, user, &listed)?;
+    let rows = listed.iter().map(|subject| {
         let mut name = vec![links::subject(user, subject)];
         name.extend(subject.is_disabled().then(|| Link::plain("disabled").styled(LinkStyle::Warning)));
         let mut row = Row { cells: vec![name, vec![Link::plain(&subject.description)]], action: None };
-        row.cells.push(links::grants(user, subject, all));
+        row.cells.push(roles.describe(user, subject, all));
         row
     });
     let mut links = Vec::new();

@@ -38,7 +38,7 @@ impl Drafts {
                 drafts.open.insert(place);
             }
         }
-        if let Some(place) = form.button("open") {
+        if let Some(place) = form.button("open").or(form.button("copy")) {
             drafts.open.insert(Place::parse(place).ok_or_else(malformed)?);
         }
         if let Some(place) = form.button("close").or(form.button("drop")).and_then(Place::parse) {

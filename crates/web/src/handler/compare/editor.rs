@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 use super::draft::{CHANGES_MAX, Drafts};
 use super::layers::{Inheritance, Recorded};
 use super::stored::{Purpose, Stored, begin_record, typed};
-use super::{blank, key, outcome, save};
+use super::{blank, clipboard, history, key, outcome, save};
 use crate::display::pluralize;
 use crate::failure::{HandlerError, HandlerResult, Problem, sentence};
 use crate::form::Form;
@@ -22,9 +22,9 @@ use crate::frontend::WebUi;
 use crate::handler::edit::import::describe;
 use crate::handler::locate::Location;
 use crate::notice::{Notice, NoticeKind};
-use crate::response::{render_mode, render_view};
+use crate::response::{render_mode, render_view, wants_text};
 use crate::session::User;
-use crate::view::{Cell, Compare, Draft, Field, Intent, KeyPanel, Place, Plaintext};
+use crate::view::{Cell, Compare, Draft, Field, History, Intent, KeyPanel, Place, Plaintext};
 
 const EXPECTED_LINES: &str = "enter lines such as KEY=value";
 const GENERATED_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
@@ -48,6 +48,10 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let form = user.form(call).await?;
     begin_record(AuditAction::SecretBatchRead, 200, call);
     let mut page = blank(user.frame(call), &Form::parse(call.raw_query())?, &form)?;
+    if let Some(cell) = form.button("copy").and_then(Place::parse).filter(|_| wants_text(&call.headers)) {
+        return Box::pin(clipboard::copy(ui, &user, &page.project, &sides(ui, &user, &page)?, &cell, call))
+            .await;
+    }
     let pasted = Some(form.text("env")).filter(|text| !text.trim().is_empty());
     page.editor.pasted = pasted.map(|text| Plaintext::from(text.to_owned()));
     page.editor.target = Place::parse(form.text("into"));
@@ -78,10 +82,27 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     render_view(status, &page, render_mode(&call.headers))
 }
 
-/// Returns the panel that was just opened, or the one in which a new name was typed.
+fn sides(ui: &WebUi, user: &User, page: &Compare) -> Result<Vec<Location>, AppError> {
+    page.sides.iter().map(|side| ui.locate(user, &side.value)).collect()
+}
+
+/// Returns the cell and the version whose value the user has asked to see.
+fn previous(form: &Form) -> Option<(Place, u64)> {
+    history::parse_previous(form.button("previous")?)
+}
+
+/// Whether the history of all keys was just opened, or has the button that was pressed.
+fn lists_all_changes(form: &Form) -> bool {
+    form.text("history") == "open" || (previous(form).is_some() && form.text("listed") == "all")
+}
+
+/// Returns the panel that was just used, or the one in which a new name was typed.
 fn panel(form: &Form) -> Option<KeyPanel> {
     if let Some(opened) = form.button("details") {
         return Place::parse(opened).map(KeyPanel::new);
+    }
+    if let Some((cell, _)) = previous(form).filter(|_| !lists_all_changes(form)) {
+        return Some(KeyPanel::new(cell.on(0)));
     }
     let panel = KeyPanel::new(Place::parse(form.text("panel"))?);
     let typed = form.text("new_name").trim();
@@ -95,12 +116,7 @@ impl Submission<'_> {
     }
 
     async fn run(&mut self, call: &mut Call) -> Result<Step, HandlerError> {
-        let sides: Vec<_> = self
-            .page
-            .sides
-            .iter()
-            .map(|side| self.ui.locate(self.user, &side.value))
-            .collect::<Result<_, _>>()?;
+        let sides = sides(self.ui, self.user, &self.page)?;
         self.generate();
         // Enter in the field for the new name presses the form's first button, which is `find`.
         let renames = self.page.panel.is_some()
@@ -147,7 +163,8 @@ impl Submission<'_> {
 
     /// Checks the changes, and saves them if that was asked for. Returns `None` if there are none.
     async fn review(&mut self, sides: &[Location], call: &mut Call) -> Result<Option<Step>, HandlerError> {
-        let stored = Stored::load(self.ui, sides, &self.drafts.places(), Purpose::Compare, call).await?;
+        let mut stored = Stored::load(self.ui, sides, &self.drafts.places(), Purpose::Compare, call).await?;
+        stored.load_past(self.ui, &self.drafts.changes).await?;
         let (reviewed, refusal) = save::review(self.ui, &stored, &mut self.drafts.changes).await?;
         let count = reviewed.len();
         if count == 0 {
@@ -178,7 +195,14 @@ impl Submission<'_> {
         let changed: Vec<_> = self.drafts.changes.keys().cloned().collect();
         let layered = Box::pin(self.ui.compare(self.user, &mut self.page, &changed, call)).await?;
         self.reveal(sides, layered.as_ref(), call).await?;
-        self.fill_panel(sides, layered.as_ref(), call).await
+        self.fill_panel(sides, layered.as_ref(), call).await?;
+        if lists_all_changes(self.form) && self.page.editor.offers_history {
+            Box::pin(self.list_all_changes(sides, call)).await?;
+        }
+        if self.page.panel.is_some() || self.page.editor.history.is_some() {
+            self.page.editor.notes.extend(request::take_notices().iter().map(|notice| sentence(notice)));
+        }
+        Ok(())
     }
 
     async fn reveal(
@@ -187,13 +211,17 @@ impl Submission<'_> {
         layered: Option<&(Recorded, Inheritance)>,
         call: &mut Call,
     ) -> Result<(), HandlerError> {
+        // Without scripts, Copy shows the value so that it can be selected.
+        let copied = self.form.button("copy").and_then(Place::parse);
         let own = self.open_cells(|cell| match cell {
             Cell::Inherited { .. } => None,
             cell => Some(matches!(cell, Cell::Value(_))),
         });
         let stored = Stored::load(self.ui, sides, &own, Purpose::Reveal, call).await?;
         for place in own {
-            let revealed = stored.get(&place)?.reveal(&place.key);
+            let secret = stored.get(&place)?;
+            let is_copied = copied.as_ref() == Some(&place);
+            let revealed = if is_copied { secret.show(&place.key) } else { secret.reveal(&place.key) };
             self.page.editor.drafts.extend(revealed.map(|draft| (place, draft)));
         }
         let Some((project, inheritance)) = layered else { return Ok(()) };
@@ -209,7 +237,10 @@ impl Submission<'_> {
             if let Some((_, source)) = inheritance.source(&place)
                 && let Some(value) = layers.get(source)?.values.get(&source.key)
             {
-                let draft = stored.get(&place)?.offer(&place.key, value);
+                let draft = match copied.as_ref() == Some(&place) {
+                    true => Draft::new(Intent::Show, "", Plaintext::new(value.bytes.clone())),
+                    false => stored.get(&place)?.offer(&place.key, value),
+                };
                 self.page.editor.drafts.insert(place, draft);
             }
         }
@@ -242,7 +273,7 @@ impl Submission<'_> {
         let stored = Stored::load(self.ui, sides, &cells, Purpose::Compare, call).await?;
         panel.renamable = key::renamable(&stored, &cells).iter().map(|cell| cell.side).collect();
         for cell in &cells {
-            key::add_history(self.ui, stored.get(cell)?, &cell.key, panel).await?;
+            history::add(self.ui, stored.get(cell)?, cell, Some(&self.drafts), &mut panel.history).await?;
         }
         if let Some((project, inheritance)) = layered {
             let mut sources = BTreeSet::from_iter(cells.iter().filter_map(|cell| inheritance.source(cell)));
@@ -250,11 +281,20 @@ impl Submission<'_> {
             let sources = Vec::from_iter(sources.into_iter().map(|(_, source)| source.clone()));
             let layers = project.open(self.ui, &sources, Purpose::Compare, call).await?;
             for source in &sources {
-                key::add_history(self.ui, layers.get(source)?, &source.key, panel).await?;
+                history::add(self.ui, layers.get(source)?, source, None, &mut panel.history).await?;
             }
         }
-        self.page.editor.notes.extend(request::take_notices().iter().map(|notice| sentence(notice)));
-        Ok(())
+        history::reveal(self.ui, &stored, previous(self.form).as_ref(), &mut panel.history, call).await
+    }
+
+    async fn list_all_changes(&mut self, sides: &[Location], call: &mut Call) -> Result<(), HandlerError> {
+        let maps = Vec::from_iter((0..sides.len()).map(|side| Place::new(side, "", "")));
+        let stored = Stored::load(self.ui, sides, &maps, Purpose::Compare, call).await?;
+        let listed = self.page.editor.history.insert(History::default());
+        for map in &maps {
+            history::add(self.ui, stored.get(map)?, map, Some(&self.drafts), listed).await?;
+        }
+        history::reveal(self.ui, &stored, previous(self.form).as_ref(), listed, call).await
     }
 
     /// Turns the pasted text into drafts: keys of a map, or secrets in a folder. One invalid line rejects all of it.

@@ -12,7 +12,6 @@ use crate::handler::admin::project::environment_address;
 use crate::handler::edit::settings_address;
 use crate::handler::locate::Location;
 use crate::listing::{is_direct_child, join};
-use crate::response::secret_url;
 use crate::session::User;
 use crate::view::{Compare, Field, Link};
 
@@ -113,13 +112,8 @@ fn describe_project(Recorded { summary, previews, root }: &Recorded, page: &mut 
     }
 }
 
-/// Returns the links to the other pages of a map that is shown alone.
-pub(super) fn links_of(map: &Location) -> Result<Vec<Link>, AppError> {
-    let name = map.secret("")?;
-    let may = |operation: Operation| map.user.may(operation, &name);
-    let history = may(Operation::ReadMetadata)
-        .then(|| Link::new("History", secret_url(map.mount(), &map.name) + "#history"));
-    let settings =
-        may(Operation::Update).then(|| Link::new("Settings", settings_address(map.mount(), &map.name)));
-    Ok(history.into_iter().chain(settings).collect())
+/// Returns the link to the settings of a map that is shown alone.
+pub(super) fn settings_link(map: &Location) -> Result<Option<Link>, AppError> {
+    let may_update = map.user.may(Operation::Update, &map.secret("")?);
+    Ok(may_update.then(|| Link::new("Settings", settings_address(map.mount(), &map.name))))
 }

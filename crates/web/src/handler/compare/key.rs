@@ -1,21 +1,12 @@
-//! The panel of one key: its history in the shown environments, and renaming it.
-
-use std::cmp::Reverse;
+//! Renames a key in the shown environments.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_core::policy::{Action, Operation};
-use hyperion_vault_core::secret::VersionNumber;
 use hyperion_vault_formats::Entries;
 
 use super::draft::Drafts;
 use super::outcome;
-use super::stored::{Stored, StoredSecret};
-use crate::display;
-use crate::frontend::WebUi;
-use crate::response::secret_url;
-use crate::view::{Draft, Intent, KeyEvent, KeyPanel, Link, Place};
-
-const EVENTS_MAX: usize = 10;
+use super::stored::Stored;
+use crate::view::{Draft, Intent, Place};
 
 /// Returns those of the `cells` that have a value of their own, which the user may edit.
 pub(super) fn renamable<'a>(stored: &Stored<'_>, cells: &'a [Place]) -> Vec<&'a Place> {
@@ -57,44 +48,5 @@ pub(super) fn rename(
         return Err(AppError::Invalid("no environment that you can edit has this key".to_owned()));
     }
     drafts.changes.extend(added);
-    Ok(())
-}
-
-/// Adds the versions of `secret` that changed `key`, and keeps the newest events.
-pub(super) async fn add_history(
-    ui: &WebUi,
-    secret: &StoredSecret<'_>,
-    key: &str,
-    panel: &mut KeyPanel,
-) -> Result<(), AppError> {
-    let StoredSecret { user, name, .. } = secret;
-    if secret.opened.is_none() || !user.may(Operation::ReadMetadata, name) {
-        return Ok(());
-    }
-    let permit = user.principal.authorize(Action::Read, name)?;
-    let changes = ui.secrets.changed_keys(&permit, VersionNumber::NONE).await?;
-    let address = secret_url(user.principal.mount.path(), name.as_str());
-    for version in ui.secrets.versions(name)?.into_iter().rev().map(|listed| listed.metadata) {
-        let number = version.number.get();
-        let Some(keys) = changes.get(&number) else { continue };
-        let lists =
-            [("Added to", &keys.added), ("Changed in", &keys.changed), ("Removed from", &keys.removed)];
-        let Some((verb, _)) = lists.into_iter().find(|(_, keys)| keys.iter().any(|it| it == key)) else {
-            continue;
-        };
-        panel.events.push(KeyEvent {
-            verb,
-            secret: Link::new(name.as_str(), format!("{address}#history")),
-            at: version.created_at,
-            by: version
-                .author
-                .as_ref()
-                .map_or("unknown", |author| display::actor(author.as_str()))
-                .to_owned(),
-            difference: (number > 1).then(|| format!("{address}?compare={}#difference", number - 1)),
-        });
-    }
-    panel.events.sort_by_key(|event| Reverse(event.at));
-    panel.events.truncate(EVENTS_MAX);
     Ok(())
 }

@@ -17,7 +17,7 @@ use zeroize::Zeroizing;
 
 use super::caution;
 use super::outcome::Outcome;
-use super::stored::{Stored, StoredSecret, begin_record, end_record};
+use super::stored::{self, Stored, StoredSecret, end_record};
 use crate::failure::HandlerError;
 use crate::frontend::WebUi;
 use crate::handler::edit::merge::{Base, Compared, revisions};
@@ -115,6 +115,11 @@ fn new_value(stored: &Stored<'_>, place: &Place, draft: &Draft) -> Result<Option
         Intent::Copy(side) => {
             let source = stored.get(&place.on(side))?;
             let value = source.values.get(&place.key).ok_or_else(|| source.unreadable())?;
+            Some(StoredValue { bytes: value.bytes.clone(), is_json: value.is_json })
+        }
+        Intent::Restore(number) => {
+            let gone = || AppError::Conflict(format!("the value of version {number} is no longer stored"));
+            let value = stored.get(place)?.past.get(&(number, place.key.clone())).ok_or_else(gone)?;
             Some(StoredValue { bytes: value.bytes.clone(), is_json: value.is_json })
         }
         intent => draft.is_typed().then(|| StoredValue {
@@ -281,7 +286,10 @@ async fn apply(
             update(ui, secret, SecretChange::parse(value, None, None, None, expected)?, call).await?;
         }
         Write::Keys(keys, sources, renames) => {
-            audit(AuditAction::SecretPatch, secret, call);
+            // Offboarding must know that a value that someone has seen may be back.
+            let action =
+                if secret.past.is_empty() { AuditAction::SecretPatch } else { AuditAction::SecretRollBack };
+            audit(action, secret, call);
             let change = SecretChange::parse(None, None, None, None, expected)?
                 .with_keys(keys)
                 .with_expiry(moved_dates(ui, secret, &renames)?);
@@ -311,7 +319,5 @@ async fn update(
 }
 
 fn audit(action: AuditAction, secret: &StoredSecret<'_>, call: &mut Call) {
-    begin_record(action, 303, call);
-    call.audit.set_mount(secret.user.principal.mount.additional_path());
-    call.audit.set_name(secret.name.as_str());
+    stored::audit(action, 303, secret.user, &secret.name, call);
 }

@@ -8,7 +8,7 @@ use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::limits::BATCH_NAMES_MAX;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Operation};
-use hyperion_vault_core::secret::{SecretFormat, SecretKind};
+use hyperion_vault_core::secret::{SecretFormat, SecretKind, VersionNumber};
 use hyperion_vault_crypto::SecretPayload;
 use hyperion_vault_formats::Entries;
 use hyperion_vault_pipeline::Call;
@@ -39,6 +39,8 @@ pub(super) struct StoredSecret<'a> {
     /// `None` if the secret has no value, or the user may not read it.
     pub(super) opened: Option<OpenedSecret>,
     pub(super) values: BTreeMap<String, StoredValue>,
+    /// The values that changes restore, by version and key.
+    pub(super) past: BTreeMap<(u64, String), StoredValue>,
 }
 
 /// Starts another audit record of the request. The previous one must have been written.
@@ -47,6 +49,13 @@ pub(super) fn begin_record(action: AuditAction, status: u16, call: &mut Call) {
     call.audit.begin_next(action);
     call.audit.set_action(action, status);
     call.audit.set_secrets(&[]);
+}
+
+/// Like [`begin_record`], for an action on one secret.
+pub(super) fn audit(action: AuditAction, status: u16, user: &User, name: &SecretName, call: &mut Call) {
+    begin_record(action, status, call);
+    call.audit.set_mount(user.principal.mount.additional_path());
+    call.audit.set_name(name.as_str());
 }
 
 /// Writes the current audit record, unless it has been written.
@@ -68,7 +77,16 @@ impl<'a> Stored<'a> {
         for place in places.iter().map(Place::secret).collect::<BTreeSet<_>>() {
             let side = sides.get(place.side).ok_or(NO_SUCH_SIDE)?;
             let name = side.secret(&place.name)?;
-            all.insert(place, StoredSecret { user: &side.user, name, opened: None, values: BTreeMap::new() });
+            all.insert(
+                place,
+                StoredSecret {
+                    user: &side.user,
+                    name,
+                    opened: None,
+                    values: BTreeMap::new(),
+                    past: BTreeMap::new(),
+                },
+            );
         }
         if all.len() > DECRYPTED_SECRETS_MAX {
             return Err(AppError::Invalid("too many secrets at once: use the CLI".to_owned()).into());
@@ -80,6 +98,34 @@ impl<'a> Stored<'a> {
             open(ui, batch, purpose, call).await?;
         }
         Ok(Stored(all))
+    }
+
+    /// Decrypts the versions from which `changes` restore keys, and leaves out those that are gone. The values stay on
+    /// the server.
+    pub(super) async fn load_past(
+        &mut self,
+        ui: &WebUi,
+        changes: &BTreeMap<Place, Draft>,
+    ) -> Result<(), AppError> {
+        let mut wanted = BTreeMap::<(Place, u64), BTreeSet<&String>>::new();
+        for (place, draft) in changes {
+            if let Intent::Restore(number) = draft.intent {
+                wanted.entry((place.secret(), number)).or_default().insert(&place.key);
+            }
+        }
+        for ((map, number), keys) in wanted {
+            let Some(secret) = self.0.get_mut(&map).filter(|secret| secret.opened.is_some()) else {
+                continue;
+            };
+            let reader = Some(&secret.user.principal);
+            let opened = match ui.secrets.read_past(reader, &secret.name, VersionNumber::new(number)).await {
+                Err(AppError::NotFound(_)) => continue,
+                result => result?,
+            };
+            let restored = values(&opened.payload).into_iter().filter(|(key, _)| keys.contains(key));
+            secret.past.extend(restored.map(|(key, value)| ((number, key), value)));
+        }
+        Ok(())
     }
 
     pub(super) fn get(&self, place: &Place) -> Result<&StoredSecret<'a>, AppError> {
@@ -172,11 +218,13 @@ impl StoredSecret<'_> {
         if seen.is_empty() {
             return may_edit.then(|| typed("", false, "").unchanged());
         }
-        let Some(value) = self.values.get(key) else {
-            let bytes = select_value(&self.opened.as_ref()?.payload, key).ok()?;
-            return Some(Draft::new(Intent::Show, "", Plaintext::new(bytes)));
-        };
-        Some(self.offer(key, value))
+        self.values.get(key).map(|value| self.offer(key, value)).or_else(|| self.show(key))
+    }
+
+    /// Returns the cell's value only for display.
+    pub(super) fn show(&self, key: &str) -> Option<Draft> {
+        let bytes = select_value(&self.opened.as_ref()?.payload, key).ok()?;
+        Some(Draft::new(Intent::Show, "", Plaintext::new(bytes)))
     }
 
     /// Shows a cell's own or inherited value. Editing an inherited one overrides it.
