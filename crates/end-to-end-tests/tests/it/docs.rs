@@ -121,6 +121,11 @@ fn all_tours_work_on_one_server() {
 }
 
 #[test]
+fn each_application_of_a_monorepo_gets_its_own_values() {
+    run_on_dev_server(&[("docs/guides/monorepos-and-direnv.md", "## A monorepo")]);
+}
+
+#[test]
 fn owners_run_a_project_as_the_guide_shows() {
     run_on_dev_server(&[("docs/guides/projects.md", ""), ("docs/guides/temporary-access.md", "")]);
 }
