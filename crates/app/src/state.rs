@@ -3,6 +3,7 @@
 //! Start with `state/replica.rs`: every read and change by a use case goes through it.
 
 pub mod batch;
+pub mod credential_values;
 pub(crate) mod derived;
 pub mod grants;
 pub mod holders;

@@ -94,6 +94,11 @@ static BUILT_IN_KINDS: LazyLock<BTreeSet<&str>> = LazyLock::new(|| {
 });
 
 impl EngineAction {
+    /// Engines name these like `transit.key_delete` or `database.delete_role`.
+    pub(super) fn is_deletion(self) -> bool {
+        self.as_str().split(['.', '_']).any(|word| word == "delete")
+    }
+
     /// Accepts `KIND.OPERATION`, unless a built-in action begins with `KIND`.
     fn parse(text: &str) -> Option<EngineAction> {
         let (kind, operation) = text.split_once('.')?;

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
+use hyperion_vault_core::redact::{has_credential, mask_in_place};
 use hyperion_vault_core::state::rights::Kind;
 use hyperion_vault_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -109,6 +110,20 @@ impl Query {
     /// Checks all conditions but the sequence numbers.
     #[must_use]
     pub fn matches(&self, record: &Record) -> bool {
+        self.matches_as_given(record) || self.masked().is_some_and(|masked| masked.matches_as_given(record))
+    }
+
+    /// If the query asks for a name that some records have only as a mask, returns the query for those.
+    pub(super) fn masked(&self) -> Option<Query> {
+        if !self.name.iter().chain([&self.about]).any(|text| has_credential(text)) {
+            return None;
+        }
+        let mut masked = self.clone();
+        masked.name.iter_mut().chain([&mut masked.about]).for_each(mask_in_place);
+        Some(masked)
+    }
+
+    fn matches_as_given(&self, record: &Record) -> bool {
         self.from.is_none_or(|from| record.time >= from)
             && self.to.is_none_or(|to| record.time < to)
             && self

@@ -10,6 +10,7 @@ use hyperion_vault_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::action::{Action, Outcome};
+use super::masking::mask_event;
 use super::rfc3339;
 use super::rights::RightsRecord;
 
@@ -285,9 +286,11 @@ pub struct Record {
 }
 
 impl Record {
-    /// Builds a record from `event`, truncating overlong text fields.
+    /// Builds a record from `event`, masking credentials and truncating overlong text fields.
     #[must_use]
-    pub fn of(event: Event, seq: u64, time: Timestamp, node: u64) -> Record {
+    pub fn of(mut event: Event, seq: u64, time: Timestamp, node: u64) -> Record {
+        // Truncation could leave most of a credential in a shape that is no longer recognized.
+        mask_event(&mut event);
         Record {
             v: FORMAT_VERSION,
             seq,

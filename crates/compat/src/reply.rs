@@ -6,6 +6,7 @@ use hyperion_vault_api::error::{ERROR_CODE_HEADER, ErrorCode};
 use hyperion_vault_app::engines::LeaseGrant;
 use hyperion_vault_app::state::replica::request;
 use hyperion_vault_app_operations::backup::BackupStream;
+use hyperion_vault_core::redact::mask_credentials;
 use hyperion_vault_core::service_token::Accessor;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::{MediaType, secret_json};
@@ -105,7 +106,9 @@ impl Reply {
 
     pub(crate) fn errors(status: u16, code: ErrorCode, strings: &[&str]) -> Reply {
         let header = (HeaderName::from_static(ERROR_CODE_HEADER), HeaderValue::from_static(code.as_str()));
-        Reply { headers: vec![header], ..Reply::new(status, Content::Bare(errors(strings))) }
+        let masked: Vec<_> = strings.iter().map(|text| mask_credentials(text)).collect();
+        let masked: Vec<&str> = masked.iter().map(|text| &**text).collect();
+        Reply { headers: vec![header], ..Reply::new(status, Content::Bare(errors(&masked))) }
     }
 
     pub(crate) fn with_status(self, status: u16) -> Reply {

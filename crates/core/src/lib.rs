@@ -29,6 +29,7 @@ pub mod project;
 pub mod project_credential;
 pub mod project_preview;
 pub mod project_rename;
+pub mod redact;
 pub mod rotation;
 pub mod secret;
 pub mod server_ca;

@@ -5,6 +5,7 @@ use axum::http::header::WWW_AUTHENTICATE;
 use axum::response::Response;
 use hyperion_vault_api::error::ErrorBody;
 use hyperion_vault_app::error::{AppError, TokenProblem};
+use hyperion_vault_core::redact::mask_in_place;
 use hyperion_vault_pipeline::{RequestError, respond};
 
 const UNAUTHENTICATED: &str =
@@ -12,7 +13,9 @@ const UNAUTHENTICATED: &str =
 
 /// Renders `error` as a JSON response with its status code.
 pub fn response(error: &RequestError) -> Response {
-    let mut response = respond::json(error.status(), &ErrorBody { error: message(error) });
+    let mut text = message(error);
+    mask_in_place(&mut text);
+    let mut response = respond::json(error.status(), &ErrorBody { error: text });
     if matches!(error, RequestError::App(AppError::Unauthenticated { .. })) {
         response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
     }

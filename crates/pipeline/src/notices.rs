@@ -6,6 +6,7 @@ use hyperion_vault_api::browser_login::LOG_IN_AGAIN;
 use hyperion_vault_api::people::NOTICE_HEADER;
 use hyperion_vault_api::temporary::TEMPORARY_HEADER;
 use hyperion_vault_app::state::replica::request;
+use hyperion_vault_core::redact::mask_credentials;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
@@ -27,7 +28,7 @@ pub(crate) fn attach(mut response: Response) -> Response {
 }
 
 pub(crate) fn append(response: &mut Response, notice: &str) {
-    let mut encoded = utf8_percent_encode(notice, ESCAPED).to_string();
+    let mut encoded = utf8_percent_encode(&mask_credentials(notice), ESCAPED).to_string();
     encoded.truncate(NOTICE_BYTES_MAX);
     if let Ok(value) = HeaderValue::try_from(encoded) {
         response.headers_mut().append(NOTICE_HEADER, value);

@@ -1,7 +1,8 @@
-//! Adds the current request ID to log lines.
+//! Adds the current request ID to log lines, and masks credentials in them.
 
 use std::fmt;
 
+use hyperion_vault_core::redact::mask_in_place;
 use tracing::{Event, Subscriber};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
@@ -27,6 +28,7 @@ where
     ) -> fmt::Result {
         let mut line = String::new();
         self.0.format_event(context, Writer::new(&mut line), event)?;
+        mask_in_place(&mut line);
         if let Some(fields) = line.strip_prefix('{') {
             writer.write_char('{')?;
             write_current(|id| write!(writer, r#""request_id":"{id}","#))?;
@@ -69,20 +71,21 @@ mod tests {
     async fn lines(layer: impl FnOnce(Log) -> Box<dyn Layer<Registry> + Send + Sync>) -> Vec<String> {
         let log = Log::default();
         let _guard = tracing::subscriber::set_default(Registry::default().with(layer(log.clone())));
-        tracing::warn!(count = 1, "outside");
+        tracing::warn!(count = 1, "hvt_{} outside", "aB3".repeat(14));
         in_request("0123".to_owned(), async { tracing::warn!(count = 2, "inside") }).await;
         let bytes = log.0.lock().clone();
         String::from_utf8(bytes).unwrap().lines().map(str::to_owned).collect()
     }
 
     #[tokio::test]
-    async fn log_lines_include_request_id() {
+    async fn log_lines_include_request_id_and_no_credential() {
         let text = |log: Log| {
             let layer = tracing_subscriber::fmt::layer().with_ansi(false).map_event_format(WithRequestId);
             layer.with_writer(move || log.clone()).boxed()
         };
         let text_lines = lines(text).await;
-        assert!(text_lines[0].ends_with("outside count=1"), "{text_lines:?}");
+        assert!(text_lines[0].ends_with("] outside count=1"), "{text_lines:?}");
+        assert!(text_lines[0].contains(" [masked:") && !text_lines[0].contains("aB3"), "{text_lines:?}");
         assert!(text_lines[1].ends_with("inside count=2 request_id=0123"), "{text_lines:?}");
 
         let json = |log: Log| {

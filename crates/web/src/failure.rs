@@ -6,6 +6,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::policy::Denied;
+use hyperion_vault_core::redact::mask_credentials;
 use hyperion_vault_pipeline::RequestError;
 
 use crate::html::RenderError;
@@ -153,6 +154,7 @@ pub(crate) fn error_kind(error: &RequestError) -> ErrorKind {
 
 /// Formats an error message as a sentence. A leading identifier or path is not capitalized.
 pub(crate) fn sentence(message: &str) -> String {
+    let message = mask_credentials(message);
     let word =
         message.split(char::is_whitespace).next().unwrap_or_default().trim_end_matches([',', ':', ';', '.']);
     let is_word = word.chars().all(|letter| letter.is_alphabetic() || matches!(letter, '\'' | '’'));

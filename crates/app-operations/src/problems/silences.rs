@@ -6,6 +6,7 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::redact::mask_credentials;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::HealthCommand;
 use hyperion_vault_core::state::table::health::{self, HEALTH_SINCE};
@@ -63,7 +64,7 @@ impl Problems {
             code: new.code.to_string(),
             subject,
             until: new.duration.map(|duration| now.plus(duration)),
-            reason: new.reason,
+            reason: new.reason.map(|reason| mask_credentials(&reason).into_owned()),
             created_by: caller
                 .entity
                 .as_ref()

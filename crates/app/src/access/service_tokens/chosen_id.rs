@@ -2,11 +2,11 @@
 
 use std::fmt;
 
+use hyperion_vault_core::redact::TOKEN_PREFIX;
 use hyperion_vault_core::token::TokenFingerprint;
 use zeroize::Zeroizing;
 
 use crate::access::authentication::{BOOTSTRAP_TOKEN_BYTES_MAX, BOOTSTRAP_TOKEN_BYTES_RECOMMENDED};
-use crate::access::tokens::TOKEN_PREFIX;
 use crate::error::AppError;
 
 /// The value that clients will present as the token. Zeroized on drop.
