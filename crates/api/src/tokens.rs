@@ -2,6 +2,7 @@
 
 use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::state::Bearer;
+use hyperion_vault_core::state::table::one_time::OneTimeResponse;
 use hyperion_vault_core::token::Token;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -141,6 +142,16 @@ impl IssueTokenBody {
     }
 }
 
+/// The body of `POST /v1/admin/tokens/lookup` and `POST /v1/admin/tokens/revoke`.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct TokenValueRequest {
+    /// A token of any kind, a wrapping token, or the code or link of a share or invitation.
+    pub token: SecretText,
+}
+
 /// A named or service token, as returned by `GET /v1/tokens?kind=` and `GET /v1/tokens/{name}`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -148,7 +159,7 @@ impl IssueTokenBody {
 pub struct TokenDetails {
     /// The name of a named token, or the accessor of a service token.
     pub name: String,
-    /// `named` or `service`.
+    /// `named` or `service`. A lookup by value can also find a `one_time` code or wrapping token.
     pub kind: String,
     /// The owner of a service token, as recorded in the audit log.
     pub identity: Option<String>,
@@ -179,6 +190,20 @@ impl From<TokenInfo> for TokenDetails {
             revoked_at,
             expires_at,
             allowed_ips,
+            ..TokenDetails::default()
+        }
+    }
+}
+
+impl From<&OneTimeResponse> for TokenDetails {
+    fn from(row: &OneTimeResponse) -> TokenDetails {
+        TokenDetails {
+            name: row.accessor.to_string(),
+            kind: "one_time".to_owned(),
+            identity: Some(row.created_by.to_string()),
+            path: Some(row.path.to_string()),
+            created_at: rfc3339(row.created_at),
+            expires_at: Some(rfc3339(row.expires_at)),
             ..TokenDetails::default()
         }
     }

@@ -1,5 +1,8 @@
 //! `hyperion-vault role` and `token`: access management.
 
+mod revoke;
+mod token_argument;
+
 use std::fs::{self, File};
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
@@ -16,6 +19,7 @@ use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_platform::SystemClock;
 
+use self::token_argument::{TokenArgument, with_value_hint};
 use crate::admin::access::kept::Lost;
 use crate::admin::access::show_holders;
 use crate::confirm::confirm;
@@ -300,26 +304,31 @@ struct ListTokens {
 
 /// Show a token's roles, policies and limits.
 #[derive(Args)]
-#[command(after_help = "Example:
-  hyperion-vault token show shop-1")]
+#[command(after_help = "Examples:
+  hyperion-vault token show shop-1
+  hyperion-vault token show < shop-1.token")]
 struct ShowToken {
-    /// Token name, or an accessor from `token list` or the audit log
-    name: String,
+    /// Token name, or an accessor from `token list` or the audit log. Omit it to give the token itself at a prompt or on
+    /// standard input
+    name: Option<String>,
     #[command(flatten)]
     format: Format,
 }
 
 /// Revoke a token on all nodes.
 ///
-/// With --in, it revokes one of the tokens or CI logins that `project show` lists.
+/// Instead of a name, it takes the token itself, a wrapping token, or the code or link of a share or invitation. With --in,
+/// it revokes one of the tokens or CI logins that `project show` lists.
 #[derive(Args)]
-#[command(after_help = "Example:
-  hyperion-vault token revoke shop-1 --yes")]
+#[command(after_help = "Examples:
+  hyperion-vault token revoke shop-1 --yes
+  hyperion-vault token revoke --yes < leaked.token")]
 struct RevokeToken {
     #[command(flatten)]
     scope: Scope,
-    /// Token name, or an accessor from `token list` or the audit log
-    name: String,
+    /// Token name, or an accessor from `token list` or the audit log. Omit it to give the token itself at a prompt or on
+    /// standard input
+    name: Option<String>,
     /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
@@ -331,27 +340,21 @@ pub fn run_token(args: &TokenArgs) -> anyhow::Result<()> {
         match &args.command {
             TokenCommand::Create(args) => issue(&client, args).await,
             TokenCommand::List(args) => list(&client, args).await,
-            TokenCommand::Show(ShowToken { name, format }) => {
-                let token = client.read_token(name).await.map_err(with_hint)?;
-                output::print(format, &token, |token| {
-                    tokens_table(std::slice::from_ref(token), SystemClock.now())
-                })
-            }
-            TokenCommand::Revoke(RevokeToken { name, yes, scope: Scope { project: Some(project) } }) => {
-                confirm(*yes, &format!("The token or CI login {name} of {project} will be revoked."), name)?;
-                explain(&client, client.revoke_project_credential(project, name).await).await?;
-                line(&format!("revoked {name} in {project}"))
-            }
-            TokenCommand::Revoke(RevokeToken { name, yes, .. }) => {
-                if is_last_admin(&client.linearizable(), name).await {
-                    report_error(&format!("warning: {name} is the last admin token; {ADMIN_RECOVERY_HINT}"));
-                }
-                confirm(*yes, &format!("Token {name} will be revoked."), name)?;
-                client.revoke_token(name).await.map_err(with_hint)?;
-                line(&format!("revoked token {name}"))
-            }
+            TokenCommand::Show(args) => show_token(&client, args).await,
+            TokenCommand::Revoke(args) => match &args.scope.project {
+                Some(project) => revoke::in_project(&client, project, args).await,
+                None => revoke::token(&client, args).await,
+            },
         }
     })
+}
+
+async fn show_token(client: &Client, args: &ShowToken) -> anyhow::Result<()> {
+    let token = match TokenArgument::resolve(args.name.as_deref(), client).await? {
+        TokenArgument::Name(name) => client.read_token(&name).await.map_err(with_hint)?,
+        TokenArgument::Value(value) => client.read_token_by_value(&value).await.map_err(with_value_hint)?,
+    };
+    output::print(&args.format, &token, |token| tokens_table(std::slice::from_ref(token), SystemClock.now()))
 }
 
 /// Whether `name` is the only active admin token. Returns `false` on errors, which must not block revoking a stolen

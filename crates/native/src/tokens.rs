@@ -2,11 +2,15 @@
 
 use axum::http::{HeaderValue, StatusCode};
 use hyperion_vault_api::text::SecretText;
-use hyperion_vault_api::tokens::{GivenTokenInfo, IssueTokenBody, IssuedToken, TokenDetails, TokenInfo};
+use hyperion_vault_api::tokens::{
+    GivenTokenInfo, IssueTokenBody, IssuedToken, TokenDetails, TokenInfo, TokenValueRequest,
+};
 use hyperion_vault_app::access::tokens::{NewToken, TokenCursor, TokenKinds, Tokens};
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::credential_values::Credential;
 use hyperion_vault_core::name::TokenName;
 use hyperion_vault_core::permissions::Permissions;
+use hyperion_vault_core::redact::has_credential;
 use hyperion_vault_core::state::Bearer;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::query::{parse_flag, parse_limit};
@@ -94,13 +98,44 @@ fn parse_after(text: Option<&str>) -> Result<Option<TokenCursor>, AppError> {
 pub(crate) async fn read(tokens: &Tokens, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     let name = parse_name(&call.parameter.clone(), call)?;
-    Ok(respond::json(StatusCode::OK, &TokenDetails::from(&tokens.look_up(permit, &name)?)))
+    let details = match tokens.look_up(permit.clone(), &name) {
+        Err(AppError::NotFound(_)) if has_credential(name.as_str()) => {
+            details(&tokens.look_up_value(permit, name.as_str(), &mut call.audit)?)
+        }
+        found => TokenDetails::from(&found?),
+    };
+    Ok(respond::json(StatusCode::OK, &details))
+}
+
+pub(crate) async fn read_by_value(tokens: &Tokens, call: &mut Call) -> HandlerResult {
+    let (permit, request) = call.admin_with::<TokenValueRequest>().await?;
+    let found = tokens.look_up_value(permit, request.token.expose(), &mut call.audit)?;
+    Ok(respond::json(StatusCode::OK, &details(&found)))
+}
+
+pub(crate) async fn revoke_by_value(tokens: &Tokens, call: &mut Call) -> HandlerResult {
+    let (permit, request) = call.admin_with::<TokenValueRequest>().await?;
+    let revoked = tokens.revoke_value(permit, request.token.expose(), &mut call.audit).await?;
+    Ok(respond::json(StatusCode::OK, &details(&revoked)))
+}
+
+fn details(credential: &Credential) -> TokenDetails {
+    match credential {
+        Credential::Token(token) => token.into(),
+        Credential::OneTime(row) => (&**row).into(),
+    }
 }
 
 pub(crate) async fn revoke(tokens: &Tokens, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     let name = parse_name(&call.parameter.clone(), call)?;
-    tokens.revoke(permit, name, &mut call.audit).await?;
+    match tokens.revoke(permit.clone(), name.clone(), &mut call.audit).await {
+        // An earlier CLI sends the token itself as the name. It has leaked, so it must not stay valid.
+        Err(AppError::NotFound(_)) if has_credential(name.as_str()) => {
+            tokens.revoke_value(permit, name.as_str(), &mut call.audit).await?;
+        }
+        revoked => revoked?,
+    }
     Ok(respond::no_content())
 }
 

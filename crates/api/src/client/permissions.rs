@@ -7,6 +7,7 @@ use super::retry::TimeoutClass;
 use super::{ApiRequest, Client, ClientError, Path, read_json, read_list, write};
 use crate::access::SubjectList;
 use crate::roles::{Permission, RoleDetails};
+use crate::text::SecretText;
 use crate::tokens::{IssueTokenBody, IssuedToken, TokenDetails};
 
 /// Adds each rule to the field for its kind. An empty `path_permissions` is omitted, because older servers refuse it.
@@ -82,6 +83,18 @@ impl Client {
     /// `GET /v1/tokens/{name}`. Service tokens are identified by accessor.
     pub async fn read_token(&self, name: &str) -> Result<TokenDetails, ClientError> {
         read_json(self.execute(ApiRequest::read(Path::token(name)?)).await?).await
+    }
+
+    /// `POST /v1/admin/tokens/lookup`: finds a token by its value, which is sent in the body.
+    pub async fn read_token_by_value(&self, token: &SecretText) -> Result<TokenDetails, ClientError> {
+        let call = ApiRequest::once(Method::POST, Path::new("/v1/admin/tokens/lookup"));
+        read_json(self.execute(call.repeatable_if(true).with(write::token_value(token))).await?).await
+    }
+
+    /// `POST /v1/admin/tokens/revoke`: revokes a token by its value, and returns what it was.
+    pub async fn revoke_token_by_value(&self, token: &SecretText) -> Result<TokenDetails, ClientError> {
+        let call = ApiRequest::once(Method::POST, Path::new("/v1/admin/tokens/revoke"));
+        read_json(self.execute(call.with(write::token_value(token))).await?).await
     }
 
     /// `GET /v1/admin/groups`.

@@ -296,6 +296,10 @@ pub(super) fn open_share(code: &SecretText) -> Zeroizing<Vec<u8>> {
     Fields::default().secret("code", Some(code)).into_bytes()
 }
 
+pub(super) fn token_value(token: &SecretText) -> Zeroizing<Vec<u8>> {
+    Fields::default().secret("token", Some(token)).into_bytes()
+}
+
 pub(super) fn redeem_login(code: &SecretText, verifier: &SecretText) -> Zeroizing<Vec<u8>> {
     Fields::default().secret("code", Some(code)).secret("code_verifier", Some(verifier)).into_bytes()
 }

@@ -3,6 +3,7 @@
 use hyperion_vault_app::access::tokens::NewToken;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
+use hyperion_vault_app::state::credential_values::{self, Credential};
 use hyperion_vault_app::state::replica::ChangeError;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_cluster::InternalCall;
@@ -12,8 +13,9 @@ use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::project::{AccessLevel, Project};
 use hyperion_vault_core::project_credential::{CredentialRow, PROJECT_CREDENTIALS_MAX, ProjectCredential};
 use hyperion_vault_core::project_preview::PREVIEWS_LEVEL;
-use hyperion_vault_core::state::Refusal;
+use hyperion_vault_core::redact::has_credential;
 use hyperion_vault_core::state::table::{service_tokens, tokens};
+use hyperion_vault_core::state::{Bearer, Refusal};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token_limits::LimitError;
 use zeroize::Zeroizing;
@@ -88,10 +90,14 @@ impl Owners {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let project = self.projects.record(&self.replica.view(), permit)?;
-        let credential =
-            project.credentials.iter().find(|own| own.name.as_str() == name || own.row.full_name() == name);
-        let credential =
-            credential.ok_or(AppError::NotFound("the project has no CI login or token of this name"))?;
+        let by_value = self.row_of_token(name)?;
+        let credential = project.credentials.iter().find(|own| {
+            own.name.as_str() == name || own.row.full_name() == name || by_value.as_ref() == Some(&own.row)
+        });
+        let credential = credential.ok_or(AppError::NotFound(match has_credential(name) {
+            true => "this is not a valid token of the project; an admin can revoke any token",
+            false => "the project has no CI login or token of this name",
+        }))?;
         let (environment, _) = level_of(&project, &credential.role).unwrap_or_default();
         audit.set_name(&credential.row.full_name());
         audit.set_supplied([audited_level(permit, &environment, "none")]);
@@ -103,6 +109,15 @@ impl Owners {
             Ok((commands, ()))
         };
         self.replica.change_all(plan, audit).await
+    }
+
+    /// Finds a named token by its value.
+    fn row_of_token(&self, value: &str) -> Result<Option<CredentialRow>, AppError> {
+        let view = self.replica.view();
+        Ok(match credential_values::find(&view, self.replica.now(&view)?, value)? {
+            Some(Credential::Token(Bearer::Named(token))) => Some(CredentialRow::Token(token.name)),
+            Some(Credential::Token(Bearer::Service(_)) | Credential::OneTime(_)) | None => None,
+        })
     }
 
     /// Returns `PROJECT.NAME.RANDOM`. An owner who chose the whole name could take one that other records refer to.

@@ -1,5 +1,6 @@
 //! Issues named tokens, and lists, looks up and revokes tokens of both kinds for admins.
 
+mod by_value;
 mod listing;
 
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use hyperion_vault_core::name::TokenName;
 use hyperion_vault_core::permissions::Permissions;
 use hyperion_vault_core::policy::AdminPermit;
 use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_core::redact::TOKEN_PREFIX;
 use hyperion_vault_core::service_token::Accessor;
 use hyperion_vault_core::state::command::{
     IssueMarkedToken, IssueToken, RemoveStaleTokens, RevokeServiceToken, RevokeToken,
@@ -35,9 +37,6 @@ use crate::keys::envelope::Envelopes;
 use crate::ports::View;
 use crate::state::grants::{GrantVerifier, TOKEN_BYTES};
 use crate::state::replica::{ChangeError, Replica};
-
-/// Lets secret scanners recognize leaked tokens.
-pub(crate) const TOKEN_PREFIX: &str = "hvt_";
 
 pub struct Tokens {
     replica: Arc<Replica>,

@@ -465,6 +465,14 @@ async fn assert_route_coverage(run: &mut Run) {
     for path in ["/v1/admin/audit/heads", "/v1/admin/audit/search", "/v1/admin/audit/status"] {
         run.send_public(run.admin(Method::GET, path), 200).await;
     }
+    for path in ["/v1/admin/audit/range", "/v1/admin/audit/lines"] {
+        run.send_public(run.admin(Method::GET, path), 200).await;
+    }
+    let issue = run.admin(Method::POST, "/v1/tokens").json(&json!({"name": "leaked", "role": "admin"}));
+    let leaked = json!({"token": run.send_revealing("leaked", issue, 201).await["token"]});
+    for path in ["/v1/admin/tokens/lookup", "/v1/admin/tokens/revoke"] {
+        run.send_public(run.admin(Method::POST, path).json(&leaked), 200).await;
+    }
     let approval = crate::browser_login::admin_approval(&run.vault, &run.admin).await;
     run.send_revealing("redeemed", run.request(Method::POST, "/v1/account/login").json(&approval), 200).await;
     for probe in ["/healthz", "/readyz"] {
