@@ -11,6 +11,7 @@
 
 pub mod acme_request;
 pub mod audit_archive;
+pub mod audit_export;
 pub mod aws_login;
 pub mod backup_archive;
 pub mod backup_name;
@@ -28,6 +29,7 @@ mod key_value;
 pub mod label_selector;
 pub mod ldap_messages;
 pub mod ldap_syntax;
+pub mod masking;
 pub mod mfa_codes;
 pub mod password_policy;
 pub mod peer_frames;
@@ -121,6 +123,8 @@ mod seeds_are_accepted {
         settings_lines,
         backup_archive,
         audit_archive,
+        audit_export,
+        masking,
         backup_name,
         bundle,
         backups,

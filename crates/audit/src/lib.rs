@@ -20,6 +20,8 @@
 //! | `query.rs`, `prefilter.rs`, `seek.rs` | paginated queries |
 //! | `reach.rs`, `archive.rs` | how far back the log reaches, and the format of archived segments |
 //! | `access_class.rs`, `digest.rs`, `replay.rs` | the input of the access record |
+//! | `masking.rs` | credentials that were sent as names |
+//! | `export.rs` | exports of a period, and their verification |
 //! | `verify.rs` | tamper detection |
 //! | `anchored_head.rs` | checks against an anchored head |
 //! | `stdout_copy.rs` | forwarding to stdout |
@@ -39,9 +41,11 @@ mod devices;
 mod digest;
 mod disk;
 mod error;
+mod export;
 mod journal;
 mod lines;
 mod log;
+mod masking;
 mod prefilter;
 mod query;
 mod queue;
@@ -76,6 +80,9 @@ pub use context::{AuditContext, Completion};
 pub use devices::DeviceFault;
 pub use digest::{Backlog, Digest, DigestEntry};
 pub use error::{AuditError, AuditOpenError, LineError, Step};
+pub use export::{
+    Enclosure, ExportError, ExportFault, ExportedNode, FileKind, VerifiedExport, file_kind, verify_export,
+};
 pub use log::{Appended, AuditLog, AuditStats};
 pub use query::{PAGE_RECORDS_DEFAULT, PAGE_RECORDS_MAX, Page, Query, query};
 pub use reach::{ArchiveState, Reach};

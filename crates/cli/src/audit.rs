@@ -1,9 +1,9 @@
-//! `hyperion-vault audit`: verifies, searches and tails the audit logs.
+//! `hyperion-vault audit`: verifies, searches, exports and tails the audit logs.
 
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use hyperion_vault_commands::audit::{self, SearchArgs, StatusArgs, TailArgs};
+use hyperion_vault_commands::audit::{self, ExportArgs, SearchArgs, StatusArgs, TailArgs};
 
 use crate::node::audit_verify;
 
@@ -20,6 +20,7 @@ pub(crate) struct AuditArgs {
 enum AuditCommand {
     Verify(audit_verify::VerifyArgs),
     Search(SearchArgs),
+    Export(ExportArgs),
     Status(StatusArgs),
     Tail(TailArgs),
 }
@@ -28,6 +29,7 @@ pub(crate) fn run(args: &AuditArgs) -> anyhow::Result<ExitCode> {
     match &args.command {
         AuditCommand::Verify(args) => audit_verify::run(args),
         AuditCommand::Search(args) => audit::run_search(args),
+        AuditCommand::Export(args) => audit::run_export(args),
         AuditCommand::Status(args) => audit::run_status(args),
         AuditCommand::Tail(args) => audit::run_tail(args).map(|()| ExitCode::SUCCESS),
     }

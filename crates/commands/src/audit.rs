@@ -1,5 +1,6 @@
 //! The `audit` commands that use the API.
 
+mod export;
 mod search;
 mod status;
 mod table;
@@ -13,6 +14,7 @@ use clap::Args;
 use hyperion_vault_api::client::{Client, ClientError};
 use serde_json::value::RawValue;
 
+pub use self::export::ExportArgs;
 pub use self::search::SearchArgs;
 pub use self::status::StatusArgs;
 use crate::failure::with_hint;
@@ -85,6 +87,10 @@ fn with_upgrade_hint(error: ClientError) -> anyhow::Error {
 
 pub fn run_search(args: &SearchArgs) -> anyhow::Result<ExitCode> {
     block_on(search::run(args))
+}
+
+pub fn run_export(args: &ExportArgs) -> anyhow::Result<ExitCode> {
+    block_on(export::run(args))
 }
 
 pub fn run_status(args: &StatusArgs) -> anyhow::Result<ExitCode> {

@@ -5,12 +5,15 @@ use hyperion_vault_api::audit::{
     AuditArchiveStatus, AuditHead, AuditHeads, AuditMatches, AuditPage, AuditStatus, AuditTrailHeads,
     LostAuditLog, NodeAuditHeads, NodeAuditStatus,
 };
+use hyperion_vault_api::audit_export::AuditRange;
 use hyperion_vault_api::time::{parse_rfc3339, rfc3339};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::people::People;
 use hyperion_vault_app_operations::audit::heads::AuditHeads as AnchoredHeads;
-use hyperion_vault_app_operations::audit::trails::{AuditTrails, Cursor, FoundRecords};
-use hyperion_vault_audit::{AuditLog, PAGE_RECORDS_DEFAULT, PAGE_RECORDS_MAX, Query, Reach, Record};
+use hyperion_vault_app_operations::audit::trails::{AuditTrails, Cursor, FoundRecords, RangeRequest};
+use hyperion_vault_audit::{
+    AuditLog, Enclosure, PAGE_RECORDS_DEFAULT, PAGE_RECORDS_MAX, Query, Reach, Record,
+};
 use hyperion_vault_core::state::table::audit_heads::AnchoredHead;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_pipeline::query::{parse_flag, parse_limit, parse_number};
@@ -57,6 +60,27 @@ pub(crate) fn respond_with(
         StatusCode::OK,
         &AuditMatches { records: to_json(&records)?, next, unreachable, damaged },
     ))
+}
+
+pub(crate) async fn range(trails: &AuditTrails, call: &mut Call) -> HandlerResult {
+    let permit = call.reviewer_with_query()?;
+    let [node, from, to] = call.query(["node", "from", "to"])?;
+    let node = parse_seq("node", node.as_deref())?;
+    let from = parse_time("from", from.as_deref())?;
+    let to = parse_time("to", to.as_deref())?;
+    let request = RangeRequest::new(from, to, call.audit.request_id());
+    let Enclosure { first, last, until_ms } = trails.range(permit, node, request).await?;
+    let until = rfc3339(Timestamp::from_unix_ms(until_ms));
+    Ok(respond::json(StatusCode::OK, &AuditRange::new(first, last, until)))
+}
+
+pub(crate) async fn lines(trails: &AuditTrails, call: &mut Call) -> HandlerResult {
+    let permit = call.reviewer_with_query()?;
+    let [node, first, last] = call.query(["node", "first", "last"])?;
+    let node = parse_seq("node", node.as_deref())?;
+    let first = parse_seq("first", first.as_deref())?.unwrap_or(1);
+    let last = parse_seq("last", last.as_deref())?.unwrap_or(u64::MAX);
+    Ok(respond::json(StatusCode::OK, &trails.lines(permit, node, first, last).await?))
 }
 
 pub(crate) async fn status(

@@ -1,6 +1,7 @@
-//! `hyperion-vault audit verify`: checks a node's audit log.
+//! `hyperion-vault audit verify`: checks a node's audit log, or an export.
 
 mod archive;
+mod export;
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ use anyhow::{Context, bail};
 use clap::Args;
 use hyperion_vault_api::audit::{AuditHead, AuditTrailHeads};
 use hyperion_vault_api::client::Client;
-use hyperion_vault_audit::{ClosedSegment, Damage, Hash, Head, VerifyError, verify};
+use hyperion_vault_audit::{ClosedSegment, Damage, FileKind, Hash, Head, VerifyError, verify};
 use hyperion_vault_commands::failure::with_hint;
 use hyperion_vault_commands::output::{ignore_broken_pipe, report_error};
 use hyperion_vault_commands::remote::{Remote, block_on};
@@ -25,19 +26,23 @@ const EXIT_UNCHECKED: u8 = 2;
 /// Time for the cluster to learn of records that retention has just removed.
 const RETENTION_DELAY: Duration = Duration::from_secs(1);
 
-/// Verify that no record in this node's audit log was changed, removed, reordered or inserted.
+/// Verify that no record in this node's audit log, or in an export, was changed, removed, reordered or inserted.
 ///
 /// Checks the hash chain of the local files, whether or not the server is running. That alone cannot detect a truncated
 /// or fully rewritten log; use --against to also compare with the hashes anchored in the cluster. Exits with 0 if the
 /// log is intact, 1 if it is damaged, and 2 if it could not be checked.
+///
+/// A file from `audit export` is verified offline, including that no record of its period is missing. With --against, it is
+/// also compared with the logs of the nodes.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault audit verify
   hyperion-vault audit verify --path /var/lib/hyperion-vault/audit/audit.jsonl
+  hyperion-vault audit verify --path march.jsonl
   hyperion-vault audit verify --archive s3://backups/vault --node-id 2
   VAULT_TOKEN_FILE=admin.token hyperion-vault audit verify --against https://vault-2.example:8200 --node-id 1")]
 pub struct VerifyArgs {
-    /// Active audit log file [default: from the server settings in the environment]
+    /// Active audit log file, or an export [default: from the server settings in the environment]
     #[arg(long, value_name = "FILE")]
     path: Option<PathBuf>,
     /// Verify the archive in this backup directory or S3 URL. With --path, also verify that the log continues it
@@ -71,6 +76,17 @@ pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
 }
 
 fn verify_trail(args: &VerifyArgs, out: &mut Vec<u8>) -> anyhow::Result<ExitCode> {
+    if let Some(path) = &args.path {
+        match export::kind_of(path) {
+            FileKind::Export => return export::verify(args, path, out),
+            FileKind::SearchOutput => bail!(
+                "{} is the output of `audit search` or `audit tail`. It has no hashes, so it cannot show whether records \
+                 were changed or removed. For a file that can, run `hyperion-vault audit export --since TIME --until TIME`",
+                path.display()
+            ),
+            FileKind::Log => {}
+        }
+    }
     let vars: Vec<_> = environment().collect();
     let node_id = match args.node_id {
         Some(node_id) => node_id,
@@ -124,6 +140,14 @@ fn verify_files(
     let Expected { node_id, cluster, trails, archived } = expected;
     let heads = trails.first().map(parse_heads).transpose()?.unwrap_or_default();
     match verify(path, heads.iter().copied().chain(archived.filter(|last| last.seq > 0))) {
+        // A new node's log is empty too, but has its lock file beside it.
+        Ok(verified)
+            if verified.last_seq == 0
+                && archived.is_none()
+                && !path.with_added_extension("lock").exists() =>
+        {
+            bail!("{} is empty, so there is nothing to verify", path.display())
+        }
         Ok(verified) => {
             if let Some(lost) =
                 archived.map(|last| last.seq.saturating_add(1)).filter(|next| *next < verified.first_seq)

@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::{ApiRequest, Client, ClientError, Path, X_REQUEST_ID, header, read_json, read_list, write};
 use crate::audit::{AuditHeads, AuditMatches, AuditPage, AuditStatus};
+use crate::audit_export::{AuditLines, AuditRange};
 use crate::cluster::{
     ClusterHealth, ClusterInfo, ClusterReport, MemberAnswer, StepDownAnswer, TimeRewind, WARNING_HEADER,
 };
@@ -375,6 +376,20 @@ impl Client {
     /// `GET /v1/admin/audit/heads`.
     pub async fn audit_heads(&self) -> Result<AuditHeads, ClientError> {
         read_json(self.execute(ApiRequest::get(Path::new("/v1/admin/audit/heads"))).await?).await
+    }
+
+    /// `GET /v1/admin/audit/range`. The query takes `node`, `from` and `to`.
+    pub async fn audit_range(&self, query: &[(&str, &str)]) -> Result<AuditRange, ClientError> {
+        let call = ApiRequest::get(Path::new("/v1/admin/audit/range").with(query));
+        read_json(self.execute(call.allow_long()).await?).await
+    }
+
+    /// `GET /v1/admin/audit/lines`: the first page of a node's records from `first` through `last`.
+    pub async fn audit_lines(&self, node: u64, first: u64, last: u64) -> Result<AuditLines, ClientError> {
+        let [node, first, last] = [node, first, last].map(|number| number.to_string());
+        let query = [("node", node.as_str()), ("first", first.as_str()), ("last", last.as_str())];
+        let call = ApiRequest::get(Path::new("/v1/admin/audit/lines").with(&query));
+        read_json(self.execute(call.allow_long()).await?).await
     }
 
     /// `GET /readyz`. The error explains why the node is not ready.

@@ -4,6 +4,7 @@
 //! accept queries only from cluster members.
 
 mod cursor;
+mod export;
 mod local;
 mod problems;
 mod project;
@@ -25,11 +26,14 @@ use serde::{Deserialize, Serialize};
 
 pub use cursor::Cursor;
 use cursor::merge;
+pub use export::RangeRequest;
 pub use local::LocalAuditTrail;
 pub use problems::AuditRetention;
 
 /// A node that does not respond within this time is reported as unreachable.
 const PEER_QUERY_TIMEOUT: Duration = Duration::from_secs(3);
+/// To find the ends of a period, a node may have to scan hours of records.
+const PEER_EXPORT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// One page of search results.
 #[derive(Debug, Default)]
@@ -47,6 +51,7 @@ pub struct FoundRecords {
 /// An audit query sent to another node.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[expect(clippy::enum_variant_names, reason = "the names tell these apart from other requests between peers")]
 enum PeerRequest {
     AuditRecords {
         search: Box<Query>,
@@ -55,6 +60,11 @@ enum PeerRequest {
         depth: Depth,
     },
     AuditReach,
+    AuditRange(RangeRequest),
+    AuditLines {
+        first: u64,
+        last: u64,
+    },
 }
 
 /// How far back to scan a log when few records match.
@@ -174,8 +184,12 @@ impl AuditTrails {
     }
 
     async fn ask<T: DeserializeOwned>(&self, node: u64, request: PeerRequest) -> Option<T> {
+        let limit = match request {
+            PeerRequest::AuditRecords { .. } | PeerRequest::AuditReach => PEER_QUERY_TIMEOUT,
+            PeerRequest::AuditRange(_) | PeerRequest::AuditLines { .. } => PEER_EXPORT_TIMEOUT,
+        };
         let request = serde_json::to_vec(&request).ok()?;
-        match self.peers.request(node, request, PEER_QUERY_TIMEOUT).await {
+        match self.peers.request(node, request, limit).await {
             Ok(response) => serde_json::from_slice(&response).ok(),
             Err(reason) => {
                 tracing::debug!(node, reason, "audit query to peer failed");

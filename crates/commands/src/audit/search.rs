@@ -25,7 +25,7 @@ const ANCHOR_INTERVAL_MAX: Seconds = Seconds::new(86_400);
 
 /// Search the audit logs of all nodes, and print the matches, newest first.
 ///
-/// A terminal gets a table, and a pipe or file gets JSON Lines.
+/// A terminal gets a table, and a pipe or file gets JSON Lines. For a file that can be verified, use `audit export`.
 ///
 /// Whatever was not searched is reported on standard error. Exits with 1 if a node did not answer, a line is damaged, or
 /// the logs don't reach back to --since. Requires an admin token or read on /sys/review, except that
@@ -35,7 +35,7 @@ const ANCHOR_INTERVAL_MAX: Seconds = Seconds::new(86_400);
   hyperion-vault audit search --name /secret/shop/db
   hyperion-vault audit search --person ada --since 30d --action secret.read
   hyperion-vault audit search --rights --name admins
-  hyperion-vault audit search --since 2026-03-01 --until 2026-04-01 --all > march.jsonl")]
+  hyperion-vault audit search --since 2026-03-01 --until 2026-04-01 --all")]
 #[command(group(
     ArgGroup::new("filter")
         .args(["person", "rights", "since", "until", "actor", "name", "mount", "action", "outcome"])
@@ -76,7 +76,7 @@ pub struct SearchArgs {
     remote: Remote,
 }
 
-fn parse_time(text: &str) -> Result<Timestamp, &'static str> {
+pub(super) fn parse_time(text: &str) -> Result<Timestamp, &'static str> {
     // A bare number is more likely a year than an age in seconds.
     let age = parse_secs(text).ok().filter(|_| text.ends_with(char::is_alphabetic));
     age.map(|secs| SystemClock.now().minus_ms(secs.saturating_mul(1_000)))
@@ -206,7 +206,7 @@ async fn search(client: &Client, args: &SearchArgs, query: &[(&str, &str)]) -> a
 }
 
 /// Describes the records from `since` onwards that are no longer on any node.
-fn gaps_since(status: &AuditStatus, since: Timestamp) -> Vec<String> {
+pub(super) fn gaps_since(status: &AuditStatus, since: Timestamp) -> Vec<String> {
     let is_later = |time: &str, margin| !parse_rfc3339(time).is_ok_and(|time| time.plus(margin) < since);
     let deleted = status.nodes.iter().filter(|node| node.first_seq > 1).filter_map(|node| {
         let start = whole_secs(node.since.as_deref().filter(|start| is_later(start, Seconds::new(0)))?);

@@ -17,7 +17,7 @@ const DEEP_SEARCH_TIME_MAX: Duration = Duration::from_millis(1_500);
 /// Keeps a response below the size limit for peer messages.
 const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 
-pub struct LocalAuditTrail(Arc<AuditLog>);
+pub struct LocalAuditTrail(pub(super) Arc<AuditLog>);
 
 impl LocalAuditTrail {
     #[must_use]
@@ -32,6 +32,12 @@ impl LocalAuditTrail {
                 self.page(*search, before, depth).await.ok()?
             }
             PeerRequest::AuditReach => return serde_json::to_vec(&self.reach().await?).ok(),
+            PeerRequest::AuditRange(request) => {
+                return serde_json::to_vec(&self.range(request).await.ok()?).ok();
+            }
+            PeerRequest::AuditLines { first, last } => {
+                return serde_json::to_vec(&self.0.lines(first, last).await.ok()?).ok();
+            }
         };
         loop {
             let response = serde_json::to_vec(&page).ok()?;

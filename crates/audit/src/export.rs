@@ -1,0 +1,105 @@
+//! Supplies this node's part of an export. [`hyperion_vault_api::audit_export`] describes the file.
+
+mod saved_text;
+mod verify;
+
+use std::io::{self, BufReader, Seek, SeekFrom};
+use std::path::Path;
+
+use hyperion_vault_api::audit_export::AuditLines;
+use hyperion_vault_core::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+pub use self::verify::{
+    ExportError, ExportFault, ExportedNode, FileKind, VerifiedExport, file_kind, verify_export,
+};
+use crate::chain::{LINE_BYTES_MAX, check};
+use crate::lines::{ForwardLines, Line};
+use crate::seek::end_of_records_before;
+use crate::segment::{Files, open};
+use crate::{AuditLog, Query, Record};
+
+/// Any line fits, and a page stays below the size limit for peer messages even if JSON escapes every byte.
+const PAGE_BYTES_MAX: usize = LINE_BYTES_MAX;
+
+/// The records that enclose a period. Nodes exchange it as JSON.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Enclosure {
+    /// The record before the first one of the period, or the oldest that the log has.
+    pub first: u64,
+    /// The record after the last one of the period.
+    pub last: u64,
+    /// The end of the period in Unix milliseconds, which is no later than the newest record.
+    pub until_ms: u64,
+}
+
+impl AuditLog {
+    /// Finds the records that enclose a period. If the clock was set back, others lie between those of the period.
+    pub async fn enclose(&self, since: Timestamp, until: Option<Timestamp>) -> io::Result<Enclosure> {
+        let newest = self.newest(Query::default()).await?;
+        let newest = newest.ok_or_else(|| io::Error::other("the audit log has no intact record"))?;
+        let until = until.map_or(newest.time, |until| until.min(newest.time));
+        let oldest = self.reach().await?.first_seq;
+        let inside = self.newest(Query { to: Some(until), before: Some(newest.seq), ..Query::default() });
+        let last = inside.await?.map_or(oldest, |inside| inside.seq + 1);
+        let first = self.last_before_any_since(since, last).await?.unwrap_or(oldest);
+        Ok(Enclosure { first, last, until_ms: until.as_unix_ms() })
+    }
+
+    /// Returns the newest record below `before` that is older than `since`, and has only such records before it.
+    async fn last_before_any_since(&self, since: Timestamp, mut before: u64) -> io::Result<Option<u64>> {
+        loop {
+            let older = self.newest(Query { to: Some(since), before: Some(before), ..Query::default() });
+            let Some(older) = older.await? else { return Ok(None) };
+            let newer = self.newest(Query { from: Some(since), before: Some(older.seq), ..Query::default() });
+            match newer.await? {
+                Some(newer) => before = newer.seq,
+                None => return Ok(Some(older.seq)),
+            }
+        }
+    }
+
+    async fn newest(&self, mut query: Query) -> io::Result<Option<Record>> {
+        query.limit = 1;
+        loop {
+            let mut page = self.query(query.clone()).await?;
+            if !page.records.is_empty() || page.next_before.is_none() {
+                return Ok(page.records.pop());
+            }
+            query.before = page.next_before;
+        }
+    }
+
+    /// Returns the first page of the intact lines from record `first` through `last`.
+    pub async fn lines(&self, first: u64, last: u64) -> io::Result<AuditLines> {
+        // Later records may still be rolled back.
+        let last = last.min(self.head().seq);
+        let path = self.path().to_owned();
+        tokio::task::spawn_blocking(move || read_lines(&path, first, last)).await.map_err(io::Error::other)?
+    }
+}
+
+fn read_lines(active: &Path, mut next: u64, last: u64) -> io::Result<AuditLines> {
+    let Files { segments, newest } = Files::of(active)?;
+    let skipped = segments.iter().rposition(|segment| segment.first_seq <= next).unwrap_or(0);
+    let mut page = AuditLines::default();
+    let mut bytes = 0;
+    for file in segments.iter().skip(skipped).map(|segment| open(&segment.path)).chain([Ok(newest)]) {
+        let Some(mut file) = file? else { continue };
+        let start = end_of_records_before(&file, file.metadata()?.len(), next)?;
+        file.seek(SeekFrom::Start(start.unwrap_or(0)))?;
+        let mut lines = ForwardLines::new(BufReader::new(file));
+        while let Some(line) = lines.next()? {
+            let Line::Complete(line) = line else { continue };
+            let Some(link) = check(line).ok().filter(|link| link.seq >= next) else { continue };
+            bytes += line.len();
+            if link.seq > last || bytes > PAGE_BYTES_MAX {
+                page.next = Some(link.seq).filter(|seq| *seq <= last);
+                return Ok(page);
+            }
+            page.lines.push(String::from_utf8_lossy(line).into_owned());
+            next = link.seq.saturating_add(1);
+        }
+    }
+    Ok(page)
+}
