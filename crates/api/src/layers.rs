@@ -10,6 +10,10 @@ use crate::projects::ProjectInfo;
 /// [`EnvironmentLayers`] as JSON.
 pub const LAYERS_HEADER: &str = "x-vault-layers";
 
+/// In the response to a request with [`LAYERS_HEADER`] for a secret in a recorded environment: an [`EnvironmentRecord`] as
+/// JSON, without the layers.
+pub const ENVIRONMENT_HEADER: &str = "x-vault-environment";
+
 /// `POST /v1/admin/projects/{name}/layers`. Removals come first, and repeating a request changes nothing more.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +49,15 @@ pub struct ProjectDetails {
     /// The listed environments that are layers or are shared, even if the caller cannot see what inherits them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub inherited: Vec<String>,
+    /// The permanent ID of each listed environment, by name. Empty until all nodes support IDs.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub environment_ids: BTreeMap<String, String>,
+    /// Whether clients expand references such as `${NAME}` in the project's environments.
+    #[serde(default)]
+    pub expand: bool,
+    /// Whether `run` masks their values in the program's output.
+    #[serde(default)]
+    pub mask: bool,
 }
 
 impl From<ProjectInfo> for ProjectDetails {
@@ -55,6 +68,9 @@ impl From<ProjectInfo> for ProjectDetails {
             shares: BTreeMap::new(),
             offered: Vec::new(),
             inherited: Vec::new(),
+            environment_ids: BTreeMap::new(),
+            expand: false,
+            mask: false,
         }
     }
 }
@@ -76,6 +92,28 @@ pub struct EnvironmentLayers {
     pub environment: String,
     /// In order of increasing precedence.
     pub layers: Vec<LayerInfo>,
+}
+
+/// What a project records about the environment of a secret.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct EnvironmentRecord {
+    pub project: String,
+    /// For a preview, the environment that it belongs to.
+    pub environment: String,
+    /// Permanent. `None` until all nodes support IDs.
+    pub id: Option<String>,
+    /// In order of increasing precedence.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub layers: Vec<LayerInfo>,
+    pub expand: bool,
+    pub mask: bool,
+    /// Whether its variables are those of the map `PROJECT/NAME`, even if that is missing, and not of the secrets below it.
+    /// Older servers don't tell.
+    pub has_map: bool,
+    /// Whether the project or any of its environments had another name. Older servers don't tell.
+    pub has_renames: bool,
 }
 
 /// What someone can do in an environment, given all of their roles and policies.

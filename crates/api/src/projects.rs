@@ -7,6 +7,10 @@ use crate::text::SecretText;
 /// The start of the notice with which a denial tells a project's member whom to ask.
 pub const PROJECT_ADVICE: &str = "in the project ";
 
+/// The response to the dry run of a change has a digest of its plan in this header. A change that is sent with the header
+/// fails with 409 unless it still has that plan.
+pub const PLAN_HEADER: &str = "x-vault-plan";
+
 /// A change of an environment's path, by a rename of it or of its project.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,6 +102,18 @@ pub struct ProjectOwnersRequest {
     pub remove_people: Vec<String>,
     pub remove_groups: Vec<String>,
     pub owners_may_invite: Option<bool>,
+    pub dry_run: bool,
+}
+
+/// `POST /v1/admin/projects/{name}/settings`, for owners and admins. A setting that is left out stays as it is.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct ProjectSettingsRequest {
+    /// Whether clients expand references such as `${NAME}` in the project's environments.
+    pub expand: Option<bool>,
+    /// Whether `run` masks their values in the program's output.
+    pub mask: Option<bool>,
     pub dry_run: bool,
 }
 

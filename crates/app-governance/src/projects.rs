@@ -6,6 +6,7 @@ mod advice;
 mod change;
 pub(crate) mod credentials;
 mod delete;
+mod environment_ids;
 mod folder;
 pub(crate) mod holders;
 mod layers;
@@ -15,8 +16,10 @@ mod plan;
 mod previews;
 mod put;
 mod rename;
+mod role_access;
 mod role_names;
 pub(crate) mod roles;
+mod settings;
 mod summary;
 mod warnings;
 
@@ -45,11 +48,12 @@ use hyperion_vault_core::time::Timestamp;
 pub use advice::{Advice, project_argument};
 pub(crate) use folder::{Child, unadopted};
 pub use model::{
-    Change, ChangeReport, EnvironmentSummary, Inherited, LayerSummary, LayersChange, NewEnvironment,
-    OwnerSummary, OwnersChange, ProjectSummary, PutProject,
+    Change, ChangeReport, EnvironmentOfSecret, EnvironmentSummary, LayerSummary, LayersChange, Mode,
+    NewEnvironment, OwnerSummary, OwnersChange, ProjectSummary, PutProject, SettingsChange,
 };
 pub use owners::OwnerNames;
 pub use previews::{ListedPreview, PreviewAction, PreviewChange, PreviewExpiry};
+pub use role_access::RoleAccess;
 
 pub(crate) const NO_SUCH_ENVIRONMENT: AppError = AppError::NotFound(
     "no such environment; if its secret exists, adopt it with `hyperion-vault project create PROJECT -e NAME`",
@@ -108,7 +112,7 @@ impl Projects {
     pub(crate) fn put_command(&self, view: &View, project: &Project) -> Result<Command, AppError> {
         let mount = Project::namespace();
         let name = row_name(&project.folder)?;
-        let setting = ClusterSetting::Project(Box::new(project.clone()));
+        let setting = ClusterSetting::Project(Box::new(environment_ids::as_stored(view, project)?));
         let mac = self.grants.mac(&cluster_settings::mac_input(&mount, &name, &setting)?)?;
         let replaces =
             cluster_settings::get(&**view, &mount, SettingKind::Project, &name)?.map(|old| old.mac);

@@ -3,6 +3,7 @@
 mod change;
 mod deletion;
 pub mod digests;
+pub mod environments;
 pub mod expiring;
 mod expiry_dates;
 mod import;

@@ -2,6 +2,7 @@
 //!
 //! The secrets and roles are ordinary ones, so the ACL knows nothing about projects.
 
+mod environment_id;
 mod reach;
 
 use std::collections::BTreeSet;
@@ -9,6 +10,7 @@ use std::fmt;
 
 use minicbor::{Decode, Encode};
 
+pub use self::environment_id::{ENVIRONMENT_IDS_SINCE, EnvironmentId};
 pub use self::reach::{InvalidRulePath, Place, Reach, rule_path};
 use crate::auth::AuthName;
 use crate::identity::{IdentityId, IdentityKind};
@@ -27,6 +29,8 @@ pub const LAYERS_SINCE: u32 = 17;
 pub const ENVIRONMENT_LAYERS_MAX: usize = 8;
 /// The most projects with which one environment is shared.
 pub const ENVIRONMENT_SHARES_MAX: usize = 256;
+/// The feature level of [`Project::expand`] and [`Project::mask`].
+pub const PROJECT_SETTINGS_SINCE: u32 = 18;
 
 pub type ProjectId = [u8; 16];
 
@@ -49,6 +53,13 @@ pub struct Project {
     pub credentials: Vec<ProjectCredential>,
     #[n(6)]
     pub renames: Option<Vec<Rename>>,
+    /// Whether clients expand references such as `${NAME}`. Never `Some(false)`, so that a setting that is off leaves the
+    /// encoding of earlier levels.
+    #[n(7)]
+    pub expand: Option<bool>,
+    /// Whether `run` masks values in the program's output. Never `Some(false)` either.
+    #[n(8)]
+    pub mask: Option<bool>,
 }
 
 /// Tokens refer to roles by name, so the roles keep their names when an environment or project is renamed.
@@ -71,6 +82,9 @@ pub struct Environment {
     pub shared_with: Option<BTreeSet<ProjectId>>,
     #[n(6)]
     pub previews: Option<Vec<Preview>>,
+    /// Stored only if it cannot be derived. Use [`Project::id_of`].
+    #[n(7)]
+    pub id: Option<EnvironmentId>,
 }
 
 /// An environment in the same mount whose variables another one inherits. Its own layers are not inherited.
@@ -179,7 +193,11 @@ impl Project {
     /// The feature level that this record needs.
     #[must_use]
     pub fn level(&self) -> u32 {
-        if self.has_layers() || self.has_previews() || self.renames.is_some() {
+        if self.expand.is_some() || self.mask.is_some() {
+            PROJECT_SETTINGS_SINCE
+        } else if self.environments.iter().any(|environment| environment.id.is_some()) {
+            ENVIRONMENT_IDS_SINCE
+        } else if self.has_layers() || self.has_previews() || self.renames.is_some() {
             LAYERS_SINCE
         } else {
             PROJECTS_SINCE
@@ -221,6 +239,7 @@ impl Environment {
             layers: None,
             shared_with: None,
             previews: None,
+            id: None,
         }
     }
 
@@ -279,6 +298,8 @@ mod tests {
             owners_may_invite: true,
             credentials: Vec::new(),
             renames: None,
+            expand: None,
+            mask: None,
         }
     }
 
@@ -289,6 +310,33 @@ mod tests {
         let expected = format!("821819818650{id}616181846162f46163616481820150{id}f580");
         assert_eq!(hex::encode(minicbor::to_vec(setting).unwrap()), expected);
         assert_eq!(project().level(), PROJECTS_SINCE);
+    }
+
+    #[test]
+    fn encoding_of_settings_is_stable() {
+        let project = Project { expand: Some(true), mask: Some(true), ..project() };
+        assert!(hex::encode(minicbor::to_vec(&project).unwrap()).ends_with("f580f6f5f5"));
+        assert_eq!(project.level(), PROJECT_SETTINGS_SINCE);
+    }
+
+    #[test]
+    fn an_id_is_stored_only_once_it_cannot_be_derived() {
+        let mut project = project();
+        let id = |project: &Project| project.id_of(project.environments.first().unwrap());
+        let original = id(&project);
+        assert_eq!(original.to_string(), "b108b4a987f1494bc4155848f6ce2a1f");
+
+        project.fix_ids();
+        project.environments.first_mut().unwrap().name = EnvironmentName::parse("e").unwrap();
+        project.omit_derived_ids();
+        assert_eq!((id(&project), project.level()), (original, PROJECTS_SINCE));
+
+        project.fix_ids();
+        project.environments.first_mut().unwrap().write_role = RoleName::parse("f").unwrap();
+        project.omit_derived_ids();
+        assert_eq!((id(&project), project.level()), (original, ENVIRONMENT_IDS_SINCE));
+        let encoded = hex::encode(minicbor::to_vec(project.environments.first().unwrap()).unwrap());
+        assert_eq!(encoded, format!("886165f461636166f6f6f650{original}"));
     }
 
     #[test]

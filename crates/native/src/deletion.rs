@@ -8,7 +8,6 @@ use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::secrets::{DeletedCursor, DeletedQuery, Secrets};
-use hyperion_vault_app_governance::projects::Projects;
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::limits::PAGE_ITEMS_MAX;
 use hyperion_vault_core::name::Author;
@@ -20,7 +19,7 @@ use hyperion_vault_pipeline::{Call, respond};
 use crate::secrets::{request, response};
 use crate::{HandlerResult, if_match, lookalike};
 
-pub(crate) async fn delete(secrets: &Secrets, projects: &Projects, call: &mut Call) -> HandlerResult {
+pub(crate) async fn delete(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let [recoverable, version] = call.query(["recoverable", "version"])?;
     let is_recoverable = parse_flag("recoverable", recoverable.as_deref())?;
@@ -41,7 +40,6 @@ pub(crate) async fn delete(secrets: &Secrets, projects: &Projects, call: &mut Ca
     } else {
         secrets.delete(permit, expected.as_ref(), &mut call.audit).await?;
     }
-    projects.notify_of_lost_layer(&name);
     Ok(respond::no_content())
 }
 

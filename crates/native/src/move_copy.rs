@@ -4,19 +4,13 @@ use hyperion_vault_api::history::RelocateRequest;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::secrets::{MoveCopyPermits, Secrets};
-use hyperion_vault_app_governance::projects::Projects;
 use hyperion_vault_pipeline::Call;
 
 use crate::secrets::{request, response};
 use crate::{HandlerResult, if_match, lookalike};
 
-pub(crate) async fn relocate(
-    secrets: &Secrets,
-    mounts: &SecretMounts,
-    projects: &Projects,
-    call: &mut Call,
-) -> HandlerResult {
-    move_or_copy(Source::Remove(projects), secrets, mounts, call).await
+pub(crate) async fn relocate(secrets: &Secrets, mounts: &SecretMounts, call: &mut Call) -> HandlerResult {
+    move_or_copy(Source::Remove, secrets, mounts, call).await
 }
 
 pub(crate) async fn copy(secrets: &Secrets, mounts: &SecretMounts, call: &mut Call) -> HandlerResult {
@@ -25,13 +19,13 @@ pub(crate) async fn copy(secrets: &Secrets, mounts: &SecretMounts, call: &mut Ca
 
 /// Whether the source secret is kept.
 #[derive(Clone, Copy)]
-enum Source<'a> {
+enum Source {
     Keep,
-    Remove(&'a Projects),
+    Remove,
 }
 
 async fn move_or_copy(
-    source: Source<'_>,
+    source: Source,
     secrets: &Secrets,
     mounts: &SecretMounts,
     call: &mut Call,
@@ -44,12 +38,9 @@ async fn move_or_copy(
     let (at_destination, to) = mounts.locate(&principal, &body.to)?;
     let to = at_destination.mount.name(&to).map_err(|error| AppError::Invalid(format!("`to` {error}")))?;
     call.audit.set_secrets_in([(&principal.mount, &from), (&at_destination.mount, &to)]);
-    let is_move = matches!(source, Source::Remove(_));
+    let is_move = matches!(source, Source::Remove);
     let permits = MoveCopyPermits::authorize((&principal, &from), (&at_destination, &to), is_move)?;
     let secret = secrets.relocate(&permits, expected.as_ref(), &mut call.audit).await?;
-    if let Source::Remove(projects) = source {
-        projects.notify_of_lost_layer(&from);
-    }
     let response = response::metadata(&secrets.describe(secret)?);
     Ok(lookalike::with_warning(response, &body.to, mounts, &principal, call))
 }

@@ -1,21 +1,24 @@
 //! Handlers for projects and their environments.
 
-use axum::http::{HeaderValue, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use hyperion_vault_api::json;
-use hyperion_vault_api::layers::{EnvironmentLayers, LayerInfo, LayersRequest, ProjectDetails};
+use hyperion_vault_api::layers::{
+    ENVIRONMENT_HEADER, EnvironmentLayers, EnvironmentRecord, LAYERS_HEADER, LayerInfo, LayersRequest,
+    ProjectDetails,
+};
 use hyperion_vault_api::material::MERGE_PATCH_MEDIA_TYPE;
 use hyperion_vault_api::projects::{
-    DeleteProjectRequest, EnvironmentInfo, EnvironmentRename, ProjectChange, ProjectInfo, ProjectOwner,
-    ProjectOwnersRequest, PutProjectRequest, RenameProjectRequest,
+    DeleteProjectRequest, EnvironmentInfo, EnvironmentRename, PLAN_HEADER, ProjectChange, ProjectInfo,
+    ProjectOwner, ProjectOwnersRequest, ProjectSettingsRequest, PutProjectRequest, RenameProjectRequest,
 };
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::projects::{
-    Change, Inherited, LayerSummary, LayersChange, NewEnvironment, OwnersChange, ProjectSummary, Projects,
-    PutProject,
+    Change, EnvironmentOfSecret, LayerSummary, LayersChange, Mode, NewEnvironment, OwnersChange,
+    ProjectSummary, Projects, PutProject, SettingsChange,
 };
 use hyperion_vault_core::identity::IdentityKind;
-use hyperion_vault_core::policy::{Principal, ProjectPermit, SecretPermit};
+use hyperion_vault_core::policy::{Principal, ProjectPermit};
 use hyperion_vault_pipeline::{Call, respond};
 
 use crate::HandlerResult;
@@ -110,17 +113,38 @@ pub(crate) async fn change_layers(projects: &Projects, call: &mut Call) -> Handl
     apply(projects, &permit, Change::Layers(change), dry_run, call).await
 }
 
-/// Returns the header that lists the layers of a secret's environment, if it has any.
-pub(crate) fn layers_header(
-    projects: &Projects,
-    permit: &SecretPermit,
-) -> Result<Option<HeaderValue>, AppError> {
-    let Some(Inherited { project, environment, layers }) = projects.inherited_by(permit)? else {
-        return Ok(None);
-    };
-    let listed = EnvironmentLayers { project, environment, layers: layers.into_iter().map(layer).collect() };
-    let text = serde_json::to_vec(&listed).map_err(AppError::internal)?;
-    HeaderValue::try_from(text).map(Some).map_err(AppError::internal)
+pub(crate) async fn change_settings(projects: &Projects, call: &mut Call) -> HandlerResult {
+    let (caller, request) = call.principal_with::<ProjectSettingsRequest>().await?;
+    let permit = projects.authorize(&caller, &call.parameter)?;
+    let ProjectSettingsRequest { expand, mask, dry_run } = request;
+    apply(projects, &permit, Change::Settings(SettingsChange { expand, mask }), dry_run, call).await
+}
+
+/// Adds the headers that describe a secret's environment, and its layers if it has any.
+pub(crate) fn describe_environment(
+    found: EnvironmentOfSecret,
+    headers: &mut HeaderMap,
+) -> Result<(), AppError> {
+    let EnvironmentOfSecret { project, environment, id, layers, expand, mask, has_map, has_renames } = found;
+    let mut record = EnvironmentRecord::default();
+    record.project.clone_from(&project);
+    record.environment.clone_from(&environment);
+    record.id = id.map(|id| id.to_string());
+    record.expand = expand;
+    record.mask = mask;
+    record.has_map = has_map;
+    record.has_renames = has_renames;
+    headers.insert(ENVIRONMENT_HEADER, json_header(serde_json::to_vec(&record))?);
+    if !layers.is_empty() {
+        let listed =
+            EnvironmentLayers { project, environment, layers: layers.into_iter().map(layer).collect() };
+        headers.insert(LAYERS_HEADER, json_header(serde_json::to_vec(&listed))?);
+    }
+    Ok(())
+}
+
+fn json_header(text: serde_json::Result<Vec<u8>>) -> Result<HeaderValue, AppError> {
+    HeaderValue::try_from(text.map_err(AppError::internal)?).map_err(AppError::internal)
 }
 
 async fn apply(
@@ -130,12 +154,18 @@ async fn apply(
     dry_run: bool,
     call: &mut Call,
 ) -> HandlerResult {
-    let report = projects.change(permit, change, dry_run, &mut call.audit).await?;
+    let confirmed = call.headers.get(PLAN_HEADER).map(|value| value.to_str().unwrap_or_default());
+    let mode = if dry_run { Mode::DryRun } else { confirmed.map_or(Mode::Apply, Mode::ApplyPlan) };
+    let report = projects.change(permit, change, mode, &mut call.audit).await?;
     let project = report.project.map(info);
-    Ok(respond::json(
+    let mut response = respond::json(
         StatusCode::OK,
         &ProjectChange { dry_run, steps: report.steps, warnings: report.warnings, project },
-    ))
+    );
+    if let Some(plan) = report.plan.filter(|_| dry_run) {
+        response.headers_mut().insert(PLAN_HEADER, HeaderValue::try_from(plan).map_err(AppError::internal)?);
+    }
+    Ok(response)
 }
 
 fn with_kinds(people: Vec<String>, groups: Vec<String>) -> Vec<(IdentityKind, String)> {
@@ -150,7 +180,10 @@ fn layer(LayerSummary { path, is_folder, is_lost }: LayerSummary) -> LayerInfo {
 fn details(project: ProjectSummary) -> ProjectDetails {
     let mut details = ProjectDetails::from(info(project.clone()));
     details.offered = project.offered;
+    details.expand = project.expand;
+    details.mask = project.mask;
     for environment in project.environments {
+        details.environment_ids.extend(environment.id.map(|id| (environment.name.clone(), id.to_string())));
         details.inherited.extend(environment.is_inherited.then(|| environment.name.clone()));
         if !environment.layers.is_empty() {
             details

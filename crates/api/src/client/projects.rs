@@ -1,15 +1,19 @@
 //! Client methods for projects. A name is a full path, or a folder in the client's mount.
 
+use std::sync::Arc;
+
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
-use reqwest::Method;
+use reqwest::{Method, Response};
 use serde_json::json;
 
 use super::{ApiRequest, Client, ClientError, Path, read_json, read_list, write};
 use crate::projects::{
-    DeleteProjectRequest, ProjectChange, ProjectInfo, ProjectOwnersRequest, PutProjectRequest,
-    RenameProjectRequest,
+    DeleteProjectRequest, PLAN_HEADER, ProjectChange, ProjectInfo, ProjectOwnersRequest,
+    ProjectSettingsRequest, PutProjectRequest, RenameProjectRequest,
 };
+
+pub(super) type PlanHandler = Arc<dyn Fn(&str) + Send + Sync>;
 
 #[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
 impl Client {
@@ -43,6 +47,16 @@ impl Client {
         read_json(self.execute(call.with(write::plain(&json!(request)))).await?).await
     }
 
+    /// `POST /v1/admin/projects/{name}/settings`. Older servers don't have this route.
+    pub async fn set_project_settings(
+        &self,
+        name: &str,
+        request: &ProjectSettingsRequest,
+    ) -> Result<ProjectChange, ClientError> {
+        let call = ApiRequest::once(Method::POST, self.project_path(name, "/settings")?);
+        read_json(self.execute(call.with(write::plain(&json!(request)))).await?).await
+    }
+
     /// `POST /v1/admin/projects/{name}/rename`.
     pub async fn rename_project(
         &self,
@@ -61,6 +75,27 @@ impl Client {
     ) -> Result<ProjectChange, ClientError> {
         let call = ApiRequest::once(Method::POST, self.project_path(name, "/delete")?).allow_long();
         read_json(self.execute(call.with(write::plain(&json!(request)))).await?).await
+    }
+
+    /// Calls `handler` with the digest of the plan, before returning the dry run of a change to a project. Older servers
+    /// send none.
+    #[must_use]
+    pub fn on_plan(self, handler: impl Fn(&str) + Send + Sync + 'static) -> Client {
+        Client { on_plan: Some(Arc::new(handler)), ..self }
+    }
+
+    /// Returns a client whose changes to projects fail with 409 unless their plan has this digest.
+    #[must_use]
+    pub fn confirming_plan(self, digest: String) -> Client {
+        Client { confirmed_plan: Some(digest), ..self }
+    }
+
+    pub(super) fn report_plan(&self, response: &Response) {
+        if let Some(handler) = &self.on_plan
+            && let Some(digest) = response.headers().get(PLAN_HEADER).and_then(|value| value.to_str().ok())
+        {
+            handler(digest);
+        }
     }
 
     /// `action` is empty, or starts with a slash.

@@ -5,7 +5,7 @@ use hyperion_vault_core::identity::IdentityKind;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Denied, Operation, Principal, ProjectPermit};
-use hyperion_vault_core::project::{EnvironmentName, Project};
+use hyperion_vault_core::project::{EnvironmentName, Project, are_nested};
 use hyperion_vault_core::shell::ShellCommand;
 
 use super::previews::NOT_GRANTED;
@@ -28,7 +28,8 @@ impl Projects {
             Denied::Missing { secret: Some(secret), .. } => {
                 let (operation, mount, name) = &**secret;
                 let caller = Principal { mount: mount.clone(), ..caller.clone() };
-                let project = self.show(&caller, self.containing(name)?.folder.as_str()).ok()?;
+                let Some(containing) = self.containing(name) else { return self.new_name(&caller, name) };
+                let project = self.show(&caller, containing.folder.as_str()).ok()?;
                 let text = self.about_secret(&caller, &project, *operation, name)?;
                 (project, text)
             }
@@ -46,6 +47,21 @@ impl Projects {
             _ => return None,
         };
         Some(Advice { project: project.name, text })
+    }
+
+    /// Tells a member the present name of the project in whose former folder `name` is.
+    fn new_name(&self, caller: &Principal, name: &SecretName) -> Option<Advice> {
+        let all = self.all(&self.replica.view()).ok()?;
+        if all.iter().any(|project| project.contains(name)) {
+            return None;
+        }
+        all.iter().find_map(|project| {
+            let mut renames = project.renames.iter().flatten().filter(|rename| rename.named_at.is_some());
+            let former =
+                &renames.find(|rename| are_nested(rename.from.as_qualified(), name.as_qualified()))?.from;
+            let shown = self.show(caller, project.folder.as_str()).ok()?;
+            Some(Advice { text: format!("{former} was renamed to {}", shown.name), project: shown.name })
+        })
     }
 
     fn containing(&self, name: &SecretName) -> Option<Project> {

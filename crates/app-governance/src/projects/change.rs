@@ -12,7 +12,7 @@ use hyperion_vault_core::state::{Command, Outcome, Refusal, preview};
 
 use super::holders::Holders;
 use super::plan::{Plan, Planner};
-use super::{Change, ChangeReport, Projects};
+use super::{Change, ChangeReport, Mode, Projects};
 
 /// Maximum attempts while the project's secrets keep changing.
 const TRIES_MAX: usize = 4;
@@ -23,12 +23,12 @@ impl Projects {
         &self,
         permit: &ProjectPermit,
         mut change: Change,
-        is_dry_run: bool,
+        mode: Mode<'_>,
         audit: &mut AuditContext,
     ) -> Result<ChangeReport, AppError> {
         audit.set_mount(permit.caller().mount.additional_path());
         audit.set_name(permit.folder().as_str());
-        if is_dry_run {
+        if mode == Mode::DryRun {
             audit.detail("dry run");
         }
         self.replica.require_level(change.level()).await.map_err(|error| match error {
@@ -39,7 +39,7 @@ impl Projects {
             Box::pin(self.ask_directories(permit, owners)).await?;
         }
         for _ in 0..TRIES_MAX {
-            match Box::pin(self.attempt(permit, &change, is_dry_run, audit)).await {
+            match Box::pin(self.attempt(permit, &change, mode, audit)).await {
                 Err(ChangeError::Refused(
                     Refusal::CopyIncomplete
                     | Refusal::SecretExists
@@ -60,20 +60,24 @@ impl Projects {
         &self,
         permit: &ProjectPermit,
         change: &Change,
-        is_dry_run: bool,
+        mode: Mode<'_>,
         audit: &mut AuditContext,
     ) -> Result<ChangeReport, ChangeError> {
+        let is_dry_run = mode == Mode::DryRun;
         let holders = match change {
-            Change::Owners(_) => Holders::default(),
+            Change::Owners(_) | Change::Settings(_) => Holders::default(),
             _ => Holders::scan(&self.replica, &self.grants).await?,
         };
         let plan_from = |view: &View, is_reported: bool| {
             let plan = Plan::default();
             Planner { projects: self, view, permit, holders: &holders, is_dry_run, is_reported, plan }
                 .run(change)
+                .and_then(|plan| check_confirmed(plan, mode))
         };
-        let first =
-            self.replica.check_state(|view| self.rehearse(plan_from(view, is_dry_run)?, view)).await?;
+        let first = self
+            .replica
+            .check_state(|view| self.rehearse(plan_from(view, mode != Mode::Apply)?, view))
+            .await?;
         let mount = &permit.caller().mount;
         let prepared =
             self.secrets.prepare_steps(InternalCall, &first.secrets, mount, is_dry_run, audit).await?;
@@ -120,11 +124,21 @@ impl Projects {
 
     fn report(&self, permit: &ProjectPermit, plan: Plan<'_>) -> Result<ChangeReport, AppError> {
         let view = self.replica.view();
+        let digest = plan.digest();
         let project = plan.project.map(|project| self.summarize(&view, permit.caller(), &project, &[], true));
         let mut project = project.transpose()?;
         if let Some(project) = &mut project {
             project.environments.retain(|it| plan.gone.iter().all(|name| name.as_str() != it.name));
         }
-        Ok(ChangeReport { steps: plan.steps, warnings: plan.warnings, project })
+        Ok(ChangeReport { steps: plan.steps, warnings: plan.warnings, plan: Some(digest), project })
+    }
+}
+
+fn check_confirmed<'c>(plan: Plan<'c>, mode: Mode<'_>) -> Result<Plan<'c>, AppError> {
+    match mode {
+        Mode::ApplyPlan(digest) if digest != plan.digest() => Err(AppError::Conflict(
+            "the plan has changed since it was shown, so nothing was changed; start again to see the new plan".to_owned(),
+        )),
+        Mode::DryRun | Mode::Apply | Mode::ApplyPlan(_) => Ok(plan),
     }
 }

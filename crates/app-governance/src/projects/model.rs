@@ -1,7 +1,7 @@
 //! The inputs and results of the use cases of projects.
 
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
-use hyperion_vault_core::project::{LAYERS_SINCE, PROJECTS_SINCE};
+use hyperion_vault_core::project::{EnvironmentId, LAYERS_SINCE, PROJECT_SETTINGS_SINCE, PROJECTS_SINCE};
 use zeroize::Zeroizing;
 
 /// A project, as far as the caller may see it.
@@ -12,6 +12,8 @@ pub struct ProjectSummary {
     pub environments: Vec<EnvironmentSummary>,
     pub owners: Vec<OwnerSummary>,
     pub owners_may_invite: bool,
+    pub expand: bool,
+    pub mask: bool,
     pub can_manage: bool,
     /// The environments that other projects share with it. Only [`Projects::show`](super::Projects::show) lists them, to
     /// those who manage it.
@@ -20,6 +22,8 @@ pub struct ProjectSummary {
 
 #[derive(Debug, Clone)]
 pub struct EnvironmentSummary {
+    /// `None` until it is adopted, and all nodes support IDs.
+    pub id: Option<EnvironmentId>,
     pub name: String,
     /// The name of its map or folder in the mount.
     pub path: String,
@@ -38,7 +42,7 @@ pub struct EnvironmentSummary {
     pub shared_with: Vec<String>,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LayerSummary {
     /// The name of its map or folder in the project's mount.
     pub path: String,
@@ -47,11 +51,36 @@ pub struct LayerSummary {
     pub is_lost: bool,
 }
 
-/// The layers of the environment to which a secret belongs.
-pub struct Inherited {
+/// What a project records about the environment to which a secret belongs.
+#[derive(PartialEq, Eq)]
+pub struct EnvironmentOfSecret {
     pub project: String,
     pub environment: String,
+    /// `None` until all nodes support IDs.
+    pub id: Option<EnvironmentId>,
     pub layers: Vec<LayerSummary>,
+    pub expand: bool,
+    pub mask: bool,
+    /// Whether its variables are those of its map, even if that is missing, and not of the secrets below it.
+    pub has_map: bool,
+    /// Whether the project or any of its environments had another name.
+    pub has_renames: bool,
+}
+
+/// A setting that is `None` stays as it is.
+#[derive(Debug, Default)]
+pub struct SettingsChange {
+    pub expand: Option<bool>,
+    pub mask: Option<bool>,
+}
+
+/// Whether a change is made.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Mode<'a> {
+    DryRun,
+    Apply,
+    /// Applies it only if it still has the [plan](ChangeReport::plan) that the caller has confirmed.
+    ApplyPlan(&'a str),
 }
 
 /// Applies to each of the `environments`. Removals come first.
@@ -111,12 +140,19 @@ pub enum Change {
     Delete { environment: Option<String>, keep_secrets: bool },
     Owners(OwnersChange),
     Layers(LayersChange),
+    Settings(SettingsChange),
 }
 
 impl Change {
     /// The feature level that the change needs.
     pub(super) fn level(&self) -> u32 {
-        if matches!(self, Change::Layers(_)) { LAYERS_SINCE } else { PROJECTS_SINCE }
+        match self {
+            Change::Put(_) | Change::Rename { .. } | Change::Delete { .. } | Change::Owners(_) => {
+                PROJECTS_SINCE
+            }
+            Change::Layers(_) => LAYERS_SINCE,
+            Change::Settings(_) => PROJECT_SETTINGS_SINCE,
+        }
     }
 }
 
@@ -125,6 +161,8 @@ impl Change {
 pub struct ChangeReport {
     pub steps: Vec<String>,
     pub warnings: Vec<String>,
+    /// A digest of the steps, the warnings, and the environments and secrets that their names stand for.
+    pub plan: Option<String>,
     /// The project afterwards, unless it is deleted.
     pub project: Option<ProjectSummary>,
 }

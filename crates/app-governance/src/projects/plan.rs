@@ -14,6 +14,7 @@ use hyperion_vault_core::project::{EnvironmentName, Project};
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::DeleteClusterSetting;
+use sha2::{Digest, Sha256};
 
 use super::folder::{self, SECRETS_MAX};
 use super::holders::Holders;
@@ -31,6 +32,34 @@ pub(super) struct Plan<'c> {
     pub gone: Vec<EnvironmentName>,
     pub steps: Vec<String>,
     pub warnings: Vec<String>,
+    /// What [`Plan::digest`] covers besides the warnings. It is the same in a dry run.
+    facts: Vec<String>,
+}
+
+impl Plan<'_> {
+    /// Identifies what a person has confirmed. It depends on no value of a secret.
+    pub(super) fn digest(&self) -> String {
+        let mut digest = Sha256::new();
+        for line in self.facts.iter().chain(&self.warnings) {
+            digest.update(Sha256::digest(line));
+        }
+        hex::encode(digest.finalize())
+    }
+
+    /// The same words can come to mean other environments and secrets, so their IDs are part of the plan.
+    fn add_subjects(&mut self, before: Option<&Project>) {
+        if let Some(project) = before {
+            self.facts.extend(
+                project.environments.iter().map(|it| format!("{} is {}", it.name, project.id_of(it))),
+            );
+        }
+        self.facts.extend(self.secrets.iter().map(|step| match step {
+            SecretStep::Create(name, _) | SecretStep::Expect(name, _) => name.to_string(),
+            SecretStep::Move { id, .. } | SecretStep::MoveDeleted { id, .. } | SecretStep::Hide(_, id) => {
+                hex::encode(id.as_bytes())
+            }
+        }));
+    }
 }
 
 pub(super) struct Planner<'a, 'c> {
@@ -46,7 +75,8 @@ pub(super) struct Planner<'a, 'c> {
 
 impl<'a, 'c> Planner<'a, 'c> {
     pub(super) fn run(mut self, change: &'c Change) -> Result<Plan<'c>, AppError> {
-        let before = self.projects.record_if_any(self.view, self.permit)?;
+        let mut before = self.projects.record_if_any(self.view, self.permit)?;
+        before.iter_mut().for_each(Project::fix_ids);
         let existing = || before.clone().ok_or(AppError::NO_SUCH_PROJECT);
         let after = match change {
             Change::Put(put) => Some(self.put(before.clone(), put)?),
@@ -59,6 +89,7 @@ impl<'a, 'c> Planner<'a, 'c> {
             }
             Change::Owners(change) => Some(self.change_owners(existing()?, change)?),
             Change::Layers(change) => Some(self.change_layers(existing()?, change)?),
+            Change::Settings(change) => Some(self.change_settings(existing()?, change)),
         };
         let after = follow_previews(self.view, before.as_ref(), after)?;
         let after = self.follow_layers(before.as_ref(), after, change)?;
@@ -75,6 +106,7 @@ impl<'a, 'c> Planner<'a, 'c> {
         if let Some(changed) = after.as_ref().filter(|_| after != before) {
             self.plan.commands.push(self.projects.put_command(self.view, changed)?);
         }
+        self.plan.add_subjects(before.as_ref());
         Ok(Plan { project: after, ..self.plan })
     }
 
@@ -111,6 +143,7 @@ impl<'a, 'c> Planner<'a, 'c> {
 
     /// Describes one step. `verb` must have a regular past tense.
     pub(super) fn note(&mut self, verb: &str, object: impl Display) {
+        self.plan.facts.push(format!("{verb} {object}"));
         self.plan.steps.push(match self.is_dry_run {
             true => format!("{verb} {object}"),
             false => format!("{}ed {object}", verb.trim_end_matches('e')),

@@ -100,6 +100,7 @@ impl Projects {
         Ok(ChangeReport {
             steps: Vec::from_iter(plan.describe(change.is_dry_run)),
             warnings: Vec::new(),
+            plan: None,
             project: Some(self.summarize(&view, &caller, &plan.project, &[], can_manage)?),
         })
     }

@@ -13,7 +13,7 @@ use hyperion_vault_core::secret::SecretFormat;
 use hyperion_vault_core::state::table::secrets;
 
 use super::plan::{Planner, parse_environment, taken};
-use super::{PutProject, folder};
+use super::{PutProject, SettingsChange, folder};
 
 /// Where the variables of an environment come from.
 enum Source<'c> {
@@ -37,6 +37,13 @@ impl<'c> Planner<'_, 'c> {
             Some(project) => project,
             None => self.new_project(all.len())?,
         };
+        // Copied values would otherwise keep their references unexpanded.
+        if let Some(from) = put.from.as_ref().filter(|_| is_new)
+            && let Some(original) = self.projects.find(self.view, &self.sibling(from)?)?
+        {
+            let settings = SettingsChange { expand: original.expand, mask: original.mask };
+            project = self.change_settings(project, &settings);
+        }
         let mut claimed: BTreeSet<_> = all.iter().flat_map(Project::roles).cloned().collect();
         let mut seen = BTreeSet::new();
         let mut requested = self.requested(&project, put)?;
@@ -117,6 +124,8 @@ impl<'c> Planner<'_, 'c> {
             owners_may_invite: false,
             credentials: Vec::new(),
             renames: None,
+            expand: None,
+            mask: None,
         })
     }
 
@@ -214,10 +223,14 @@ impl<'c> Planner<'_, 'c> {
         let write_role = role(AccessLevel::Write)?;
         let read_role = role(AccessLevel::Read)?;
         project.environments.retain(|other| other.name != name);
-        project.environments.push(match recorded {
+        let environment = match recorded {
             Some(recorded) => Environment { read_role, write_role, ..recorded },
-            None => Environment::new(name, is_folder, read_role, write_role),
-        });
+            None => Environment {
+                id: self.new_id(project, &write_role)?,
+                ..Environment::new(name, is_folder, read_role, write_role)
+            },
+        };
+        project.environments.push(environment);
         project.environments.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(())
     }

@@ -68,6 +68,7 @@ impl Projects {
             ));
         }
         let copy = self.numbered_name(view, name, holders)?;
+        project.fix_ids();
         let recorded = project.environments.iter_mut().flat_map(|it| [&mut it.read_role, &mut it.write_role]);
         recorded.filter(|role| **role == *name).for_each(|role| role.clone_from(&copy));
         let notice =

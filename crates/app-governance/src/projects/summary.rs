@@ -11,7 +11,7 @@ use hyperion_vault_core::state::table::identities::UniqueKey;
 use super::folder::{self, Child};
 use super::holders::shown_login;
 use super::plan::parse_environment;
-use super::{EnvironmentSummary, OwnerSummary, ProjectSummary, Projects};
+use super::{EnvironmentSummary, OwnerSummary, ProjectSummary, Projects, environment_ids};
 
 impl Projects {
     /// Returns the projects of all mounts that the caller manages, or in which it can see an environment.
@@ -134,6 +134,7 @@ fn without_owners(
                 .map(|it| Projects::layers_of(view, it, &project.reach(it, all).map_err(AppError::internal)?))
                 .transpose()?;
             environments.push(EnvironmentSummary {
+                id: recorded.map(|it| environment_ids::shown(view, project, it)).transpose()?.flatten(),
                 name: name.to_owned(),
                 path: path.to_string(),
                 is_folder,
@@ -155,6 +156,8 @@ fn without_owners(
         environments,
         owners: Vec::new(),
         owners_may_invite: project.owners_may_invite,
+        expand: project.expand.is_some(),
+        mask: project.mask.is_some(),
         can_manage,
         offered: Vec::new(),
     })

@@ -15,13 +15,34 @@ use hyperion_vault_core::state::{Command, Rows, StateFault};
 
 /// The additions of this level and earlier ones are not told apart.
 const BASE_LEVEL: u32 = 16;
-/// The level whose additions [`has_additions`] finds. A cluster at any other level states its own.
-const EXAMINED_LEVEL: u32 = 17;
+/// The level whose additions [`has_additions`] finds.
+const PREVIOUS_LEVEL: u32 = 17;
+/// The level whose additions [`has_newest_additions`] finds. A cluster above it states its own.
+const NEWEST_LEVEL: u32 = 18;
 
 /// Returns the lowest level at which a release can restore these rows. Blocks the calling thread.
 pub(super) fn required_level(rows: &dyn Rows, keys: &KeySet) -> Result<u32, StateFault> {
     let level = meta::feature_level(rows)?;
-    Ok(if level == EXAMINED_LEVEL && !has_additions(&AsStored(rows), keys)? { BASE_LEVEL } else { level })
+    let rows = &AsStored(rows);
+    if !(PREVIOUS_LEVEL..=NEWEST_LEVEL).contains(&level)
+        || (level == NEWEST_LEVEL && has_newest_additions(rows, keys)?)
+    {
+        return Ok(level);
+    }
+    Ok(if has_additions(rows, keys)? { PREVIOUS_LEVEL } else { BASE_LEVEL })
+}
+
+fn has_newest_additions(rows: &dyn Rows, keys: &KeySet) -> Result<bool, StateFault> {
+    for stored in scan_table::<StoredSetting>(rows).small_pages() {
+        let mut stored = stored?;
+        if stored.setting.kind() == SettingKind::Project {
+            stored.open(keys);
+        }
+        if matches!(&stored.setting, ClusterSetting::Project(it) if it.level() > PREVIOUS_LEVEL) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Optional fields that only refine reports don't count: an earlier release skips them, and reports as it always has.

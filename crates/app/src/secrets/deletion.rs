@@ -19,7 +19,7 @@ use hyperion_vault_core::time::Timestamp;
 use tokio::time::Instant;
 
 use super::change::changed_secret;
-use super::{CONFLICT_RETRY_TIMEOUT, ExpectedVersion, NO_SUCH_VERSION, Secrets};
+use super::{CONFLICT_RETRY_TIMEOUT, ExpectedVersion, NO_SUCH_VERSION, Secrets, environments};
 use crate::error::AppError;
 use crate::ports::View;
 use crate::state::replica::ChangeError;
@@ -151,6 +151,7 @@ impl Secrets {
             match self.replica.change(command, audit).await {
                 Ok(_) => {
                     self.warn_of_lost_login(&secret).await;
+                    environments::warn_of_removal(&self.replica.view(), name);
                     return Ok(());
                 }
                 Err(error) if error.is_race() && Instant::now() < deadline => {}
@@ -182,7 +183,9 @@ impl Secrets {
             return changed_secret(self.replica.change(command, audit).await?);
         }
         let hidden = self.replica.check_state(|view| find_deleted(view, name, id)).await?;
-        self.undelete_hidden(hidden.name, audit).await
+        let secret = self.undelete_hidden(hidden.name, audit).await?;
+        environments::warn_of_undeletion(&self.replica.view(), &secret);
+        Ok(secret)
     }
 
     /// Undeletes one version of an existing secret.

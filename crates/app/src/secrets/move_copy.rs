@@ -24,7 +24,7 @@ use hyperion_vault_crypto::AssociatedData;
 use super::change::changed_secret;
 use super::deletion::expected_secret;
 use super::key_timeout::{CONCURRENT_UNWRAPS, KeyTimeout};
-use super::{ExpectedVersion, Secrets};
+use super::{ExpectedVersion, Secrets, environments};
 use crate::error::AppError;
 use crate::failpoint::reached;
 use crate::ports::View;
@@ -121,6 +121,8 @@ impl Secrets {
         let job = CopyJob { from, source_id: source.id, to, id, moves: deleted.is_some(), may_undelete };
         let copy = self.copy(&job, expected, audit).await?;
         self.warn_of_lost_login(&source).await;
+        environments::warn_of_removal(&self.replica.view(), from);
+        environments::warn_of_arrival(&self.replica.view(), to);
         Ok(copy)
     }
 

@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 
 use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::layers::ProjectDetails;
-use hyperion_vault_api::projects::{EnvironmentInfo, EnvironmentRequest, ProjectInfo, PutProjectRequest};
+use hyperion_vault_api::projects::{
+    EnvironmentInfo, EnvironmentRequest, ProjectInfo, ProjectSettingsRequest, PutProjectRequest,
+};
 
 use self::layers::Part;
 use super::{list_both, report_removed, roles};
@@ -72,12 +74,41 @@ async fn copy_layers(run: &Run<'_>, originals: &[ProjectDetails]) -> Step<()> {
             }
         }
     }
+    for original in originals {
+        if let Some(copy) = find(&copies, &path(&original.project)) {
+            run.recover(copy_settings(run, original, copy).await)?;
+        }
+    }
     for copy in run.destination.client.list_projects().await.map_err(|error| stop(error, FOLDER))? {
         if let Some(original) = find(originals, &path(&copy)) {
             compare_roles(run, &original.project, &copy);
         }
     }
     Ok(())
+}
+
+async fn copy_settings(run: &Run<'_>, original: &ProjectDetails, copy: &ProjectDetails) -> Step<()> {
+    let project = &original.project;
+    let item = Item::dependent(&format!("{FOLDER}{}/settings", path(project)));
+    let [wanted, found] =
+        [original, copy].map(|it| (it.expand || it.mask).then(|| Fingerprint::of(&[it.expand, it.mask])));
+    if wanted != found {
+        run.check_unchanged(&item, found.as_ref())?;
+        if run.options.is_dry_run {
+            return Ok(());
+        }
+        let request = ProjectSettingsRequest {
+            expand: Some(original.expand),
+            mask: Some(original.mask),
+            dry_run: false,
+        };
+        let written =
+            run.destination.in_mount(&project.mount).set_project_settings(&project.name, &request).await;
+        written.map_err(|error| stop(error, &item.path))?;
+    } else if wanted.is_none() {
+        return Ok(());
+    }
+    run.record(&item, wanted)
 }
 
 fn path(project: &ProjectInfo) -> String {

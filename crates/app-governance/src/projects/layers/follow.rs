@@ -49,7 +49,8 @@ impl Planner<'_, '_> {
             | Change::Put(_)
             | Change::Rename { .. }
             | Change::Delete { .. }
-            | Change::Owners(_) => &[],
+            | Change::Owners(_)
+            | Change::Settings(_) => &[],
         };
         let is_rename = matches!(change, Change::Rename { .. });
         let own = Transition { before, after: after.as_ref(), all_before, all_after, repaired, is_rename };
@@ -117,9 +118,9 @@ impl Planner<'_, '_> {
             for layer in environment.layers() {
                 let old = before.environment_at(&layer.path).filter(|_| layer.project == before.id);
                 let old = old.filter(|old| is_own || old.is_shared_with(&project.id));
-                let new = old
-                    .zip(after)
-                    .and_then(|(old, after)| after.path_of(&successor(old, before, after)?.name).ok());
+                let new = old.zip(after).and_then(|(old, after)| {
+                    after.path_of(&after.environment_with(before.id_of(old))?.name).ok()
+                });
                 match new {
                     Some(path) => layers.push(Layer { path, ..*layer }),
                     None if is_own && old.is_some() => {
@@ -167,7 +168,7 @@ impl Planner<'_, '_> {
         old: &Environment,
     ) -> Result<(), AppError> {
         let had = reach(before, old, change.all_before)?;
-        let new = change.after.and_then(|after| Some((after, successor(old, before, after)?)));
+        let new = change.after.and_then(|after| Some((after, after.environment_with(before.id_of(old))?)));
         let has = new.map(|(after, new)| reach(after, new, change.all_after)).transpose()?;
         let former = if had.layers.is_empty() { Vec::new() } else { self.former_roles(&had)? };
         // A former role is found by the path of its environment.
@@ -205,7 +206,7 @@ impl Planner<'_, '_> {
         new: &Environment,
     ) -> Result<(), AppError> {
         let has = reach(after, new, change.all_after)?;
-        let old = change.before.and_then(|before| Some((before, successor(new, after, before)?)));
+        let old = change.before.and_then(|before| Some((before, before.environment_with(after.id_of(new))?)));
         let had = old.map(|(before, old)| reach(before, old, change.all_before)).transpose()?;
         let kept = had.as_ref().filter(|had| had.own.path == has.own.path && !has.layers.is_empty());
         let former = kept.map(|had| self.former_roles(had)).transpose()?.unwrap_or_default();
@@ -253,14 +254,6 @@ fn refers_to(project: &Project, other: &Project) -> bool {
         environment.is_shared_with(&other.id)
             || environment.layers().iter().any(|layer| layer.project == other.id)
     })
-}
-
-/// Finds an environment of `from` in another version of the record. A rename keeps its roles, and new roles keep its name.
-fn successor<'p>(environment: &Environment, from: &Project, to: &'p Project) -> Option<&'p Environment> {
-    let by_role = to.environments.iter().find(|other| other.write_role == environment.write_role);
-    let is_another =
-        |other: &Environment| from.environments.iter().any(|it| it.write_role == other.write_role);
-    by_role.or_else(|| to.environment(environment.name.as_str()).filter(|other| !is_another(other)))
 }
 
 /// A copy of a project gets copies of its own layers, and nothing that was shared. A copy of only names gets no values.

@@ -64,6 +64,7 @@ impl Projects {
 }
 
 /// Amends the record that a change has planned: previews follow a rename, and their logins follow a replaced role.
+/// The environments that it took from `before` have their [IDs fixed](Project::fix_ids).
 pub(in crate::projects) fn follow_previews(
     view: &View,
     before: Option<&Project>,
@@ -71,9 +72,7 @@ pub(in crate::projects) fn follow_previews(
 ) -> Result<Option<Project>, AppError> {
     let (Some(before), Some(project)) = (before, after.as_mut()) else { return Ok(after) };
     for old in before.environments.iter().filter(|old| old.previews.is_some()) {
-        let mut environments = project.environments.iter_mut().filter(|new| new.previews.is_some());
-        let Some(new) = environments.find(|new| new.name == old.name || new.read_role == old.read_role)
-        else {
+        let Some(new) = project.environments.iter_mut().find(|new| new.id == Some(before.id_of(old))) else {
             continue;
         };
         for login in &mut project.credentials {

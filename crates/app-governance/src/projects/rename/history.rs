@@ -1,4 +1,4 @@
-//! Records renames, and tells members under which names they may still keep their personal overrides.
+//! Records renames, and tells members the former names of their environments.
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::full_path::FullPath;

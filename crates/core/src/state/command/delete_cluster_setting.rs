@@ -70,6 +70,8 @@ mod tests {
             owners_may_invite: false,
             credentials: Vec::new(),
             renames: None,
+            expand: None,
+            mask: None,
         };
         let row = StoredSetting {
             mount: Project::namespace(),

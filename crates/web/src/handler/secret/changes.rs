@@ -64,8 +64,8 @@ pub(super) async fn delete(
     let author = Author::parse(user.name()).ok();
     let expected = expected_version(form);
     ui.secrets.delete_recoverably(permit, expected.as_ref(), author, &mut call.audit).await?;
-    if is_confirmed {
-        // The same warning again would take the place of Undo.
+    if is_confirmed || user.may(Operation::Describe, name) {
+        // They have seen the warnings that Undo does not answer, and a notice would take its place.
         drop(request::take_notices());
     }
     let mut notice = Notice::new(NoticeKind::Deleted, name.as_str());

@@ -159,13 +159,19 @@ async fn layers_and_shares_arrive_with_their_roles() {
         "project create tools -e common",
         "project share tools -e common --with shop --yes",
         "project layer shop -e prod --add tools/common,base --yes",
+        "project edit shop --expand true",
     ]);
     let new = start(&[]);
     let copy_and_compare = async || {
         migrate((&old, ADMIN), &new, &[WITHOUT_LOGINS], 0);
         for path in ["admin/projects/shop", "admin/projects/tools", "roles/shop-prod", "roles/shop-prod-read"]
         {
-            assert_eq!(get(&new, path).await, get(&old, path).await, "{path}");
+            let [copy, original] = [get(&new, path).await, get(&old, path).await].map(|mut found| {
+                // A copy of an environment is another environment.
+                found.as_object_mut().unwrap().remove("environment_ids");
+                found
+            });
+            assert_eq!(copy, original, "{path}");
         }
     };
     copy_and_compare().await;
@@ -173,5 +179,6 @@ async fn layers_and_shares_arrive_with_their_roles() {
     cli(&old, "project share tools -e common --withdraw shop --yes");
     copy_and_compare().await;
     cli(&old, "project layer shop -e prod --remove tools/common --yes");
+    cli(&old, "project edit shop --expand false --mask true");
     copy_and_compare().await;
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::projects::{
-    Change, ChangeReport, NewEnvironment, OwnersChange, PutProject,
+    Change, ChangeReport, Mode, NewEnvironment, OwnersChange, PutProject,
 };
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::full_path::FullPath;
@@ -23,6 +23,8 @@ use crate::notice::{Notice, NoticeKind};
 use crate::session::User;
 use crate::view::{AdminPage, Block, Input, Link, Preview};
 
+/// Binds `save` to the plan that the preview has shown.
+const PLAN_FIELD: &str = "plan";
 const COPIED: [(&str, &str); 2] =
     [("names", "Only the names of the variables"), ("values", "Names and values")];
 const SECRETS: [(&str, &str); 2] =
@@ -253,10 +255,10 @@ impl Flow<'_> {
                 return self.page.respond(call);
             }
         }
+        let confirmed = self.form.button(PLAN_FIELD).map_or(Mode::Apply, Mode::ApplyPlan);
+        let mode = if is_confirmed { confirmed } else { Mode::DryRun };
         let report = match planned {
-            Ok((permit, change)) => {
-                self.ui.projects.change(&permit, change, !is_confirmed, &mut call.audit).await
-            }
+            Ok((permit, change)) => self.ui.projects.change(&permit, change, mode, &mut call.audit).await,
             Err(error) => Err(error),
         };
         match report {
@@ -282,6 +284,7 @@ impl Flow<'_> {
             fields: page
                 .inputs()
                 .map(|input| (input.key, Vec::from_iter(form.all(input.key)).join("\n")))
+                .chain(report.plan.map(|plan| (PLAN_FIELD, plan)))
                 .collect(),
             label: task.label(),
             is_destructive: task == Task::Delete,

@@ -1,0 +1,102 @@
+//! Tells a caller what stays behind when a command on secrets deletes, moves or undeletes a project's environment.
+//!
+//! The change has been made by then, so a failed check must not fail the request. The project's row is not verified, because
+//! a notice grants nothing.
+
+use hyperion_vault_core::auth::{ClusterSetting, SettingKind};
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::project::{Environment, EnvironmentName, Project};
+use hyperion_vault_core::secret::{Secret, SecretFormat};
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
+use hyperion_vault_core::state::table::secrets;
+
+use crate::error::AppError;
+use crate::ports::View;
+use crate::state::replica::request;
+
+/// Returns the unverified row of the project that contains `name`.
+pub fn project_row(view: &View, name: &SecretName) -> Result<Option<StoredSetting>, AppError> {
+    let text = name.as_str();
+    for folder in text.match_indices('/').filter_map(|(end, _)| text.get(..end)) {
+        let folder = SecretName::parse(folder).map(|folder| folder.in_mount(name.mount()));
+        let Some(row) = folder.ok().as_ref().and_then(Project::row_name) else { break };
+        if let Some(found) =
+            cluster_settings::get(&**view, &Project::namespace(), SettingKind::Project, &row)?
+        {
+            return Ok(Some(found));
+        }
+    }
+    Ok(None)
+}
+
+/// `name` has been deleted or moved away.
+pub(super) fn warn_of_removal(view: &View, name: &SecretName) {
+    let Some(project) = project_of(view, name) else { return };
+    let Some(environment) = project.environment_at(name) else { return };
+    let Ok(path) = project.path_of(&environment.name) else { return };
+    if has_variables(view, environment, &path) || (environment.previews.is_some() && path != *name) {
+        return;
+    }
+    if project.is_layer(environment) {
+        request::notify(format!(
+            "{path} was a layer; programs that inherit it will fail to start until it is back, or an owner removes the \
+             layer"
+        ));
+    }
+    request::notify(format!(
+        "the environment {path} has no variables now; its {} stay under that name until it is back or an owner runs \
+         `env delete`. To move them too, put it back and use `env rename`",
+        dependents(environment)
+    ));
+}
+
+/// `name` has been moved or copied to its place.
+pub(super) fn warn_of_arrival(view: &View, name: &SecretName) {
+    let Some(project) = project_of(view, name) else { return };
+    let is_map_of = |it: &&Environment| project.path_of(&it.name).is_ok_and(|path| path == *name);
+    if let Some(Environment { read_role, write_role, .. }) = project.environment_at(name).filter(is_map_of) {
+        request::notify(format!(
+            "{name} is an environment, so the holders of {write_role} and {read_role} can read it"
+        ));
+    }
+}
+
+/// `secret` has been undeleted, which brings back nothing else of a deleted environment.
+pub(super) fn warn_of_undeletion(view: &View, secret: &Secret) {
+    let Some(project) = project_of(view, &secret.name) else { return };
+    let folder = &project.folder;
+    let Some(rest) = secret.name.as_str().strip_prefix(&format!("{folder}/")) else { return };
+    let name = rest.split('/').next().unwrap_or(rest);
+    let is_adoptable =
+        (name != rest || secret.format == SecretFormat::Map) && EnvironmentName::parse(name).is_ok();
+    if is_adoptable && project.environment(name).is_none() {
+        request::notify(format!(
+            "{folder}/{name} is not an environment of {folder}, so it has no roles, layers, shares, CI logins or personal \
+             overrides; an owner can adopt it with `project create -e`, and then use `project layer` and `project grant`"
+        ));
+    }
+}
+
+fn project_of(view: &View, name: &SecretName) -> Option<Project> {
+    let ClusterSetting::Project(project) = project_row(view, name).ok()??.setting else { return None };
+    Some(*project)
+}
+
+/// Previews don't count, because they only add to the variables of the map.
+fn has_variables(view: &View, environment: &Environment, path: &SecretName) -> bool {
+    let scope = secrets::Scope { mount: path.mount(), prefix: &format!("{path}/") };
+    secrets::exists(&**view, path).unwrap_or(true)
+        || (environment.is_folder
+            && environment.previews.is_none()
+            && !secrets::page(&**view, scope, None, 1).is_ok_and(|page| page.is_empty()))
+}
+
+fn dependents(environment: &Environment) -> String {
+    let optional = [
+        (environment.layers.is_some(), ", layers"),
+        (environment.shared_with.is_some(), ", shares"),
+        (environment.previews.is_some(), ", previews"),
+    ];
+    let others: String = optional.into_iter().filter_map(|(has, words)| has.then_some(words)).collect();
+    format!("roles ({}, {}){others} and personal overrides", environment.write_role, environment.read_role)
+}

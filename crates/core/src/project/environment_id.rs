@@ -1,0 +1,65 @@
+//! The permanent IDs of environments.
+//!
+//! An ID is normally derived from the project's ID and the first name of the environment's write role, which a rename keeps.
+//! It is stored only if that role is replaced or its name was used before, so most records keep their feature level.
+
+use std::fmt;
+
+use minicbor::{Decode, Encode};
+use sha2::{Digest, Sha256};
+
+use super::{Environment, Project, ProjectId};
+
+/// The feature level from which IDs can be stored. Below it they are not permanent, so clients don't get them.
+pub const ENVIRONMENT_IDS_SINCE: u32 = 18;
+
+/// Survives renames of the environment and its project. A later environment of the same name has another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+#[cbor(transparent)]
+pub struct EnvironmentId(#[cbor(n(0), with = "minicbor::bytes")] [u8; 16]);
+
+impl EnvironmentId {
+    #[must_use]
+    pub const fn from_bytes(bytes: [u8; 16]) -> EnvironmentId {
+        EnvironmentId(bytes)
+    }
+
+    fn derive(project: &ProjectId, environment: &Environment) -> EnvironmentId {
+        let input = [b"environment".as_slice(), project, environment.write_role.as_str().as_bytes()].concat();
+        let digest: [u8; 32] = Sha256::digest(input).into();
+        EnvironmentId(digest.first_chunk().copied().unwrap_or_default())
+    }
+}
+
+impl fmt::Display for EnvironmentId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&hex::encode(self.0))
+    }
+}
+
+impl Project {
+    #[must_use]
+    pub fn id_of(&self, environment: &Environment) -> EnvironmentId {
+        environment.id.unwrap_or_else(|| EnvironmentId::derive(&self.id, environment))
+    }
+
+    #[must_use]
+    pub fn environment_with(&self, id: EnvironmentId) -> Option<&Environment> {
+        self.environments.iter().find(|environment| self.id_of(environment) == id)
+    }
+
+    /// Writes every ID into its environment. Call this before a change that may replace a role.
+    pub fn fix_ids(&mut self) {
+        for environment in &mut self.environments {
+            environment.id = environment.id.or(Some(EnvironmentId::derive(&self.id, environment)));
+        }
+    }
+
+    /// Leaves only the IDs that must be stored.
+    pub fn omit_derived_ids(&mut self) {
+        for environment in &mut self.environments {
+            let derived = EnvironmentId::derive(&self.id, environment);
+            environment.id.take_if(|id| *id == derived);
+        }
+    }
+}
