@@ -10,6 +10,7 @@ mod chronology;
 pub mod cleanup;
 mod directory;
 mod engines;
+mod environments;
 mod grants;
 mod imported_crls;
 mod inventory;

@@ -6,13 +6,17 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::grants::{KeySet, unwrap_integrity_key};
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::{PREFIX_RESTORE_BYTES_MAX, PREFIX_RESTORE_SECRETS_MAX};
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::project::PROJECTS_MAX;
 use hyperion_vault_core::state::content::ContentRecord;
+use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::IntegrityKey;
 use hyperion_vault_kms::KmsError;
 
 use super::engines::enables_external_work;
+use super::environments::{BackedUp, project_row};
 use super::format::{FormatError, Verified, authenticated, read_all};
 use super::readable::Readability;
 use super::retention::Retention;
@@ -30,6 +34,7 @@ pub(super) struct CheckedBackup {
     pub(super) has_external_work: bool,
     pub(super) readability: Readability,
     pub(super) retention: Retention,
+    pub(super) environments: BackedUp,
 }
 
 /// A master key required to decrypt values in a backup.
@@ -61,7 +66,8 @@ pub(super) async fn check(
         (file, scanned)
     });
     let (file, scanned) = read.await.map_err(AppError::internal)?;
-    let ScannedBackup { verified, covered, rotations, has_external_work } = scanned.map_err(refused)?;
+    let ScannedBackup { verified, covered, rotations, has_external_work, names, projects } =
+        scanned.map_err(refused)?;
     if is_partial {
         check_prefix(&covered)?;
     }
@@ -74,7 +80,17 @@ pub(super) async fn check(
     })?;
     let readability = backups.test_keys(&file, &verified.header, request).await?;
     let retention = Retention { taken_at: verified.header.time, now, period: backups.retention };
-    Ok(CheckedBackup { file, verified, keys, rotations, has_external_work, readability, retention })
+    let environments = BackedUp::open(names, projects, &keys, verified.header.time);
+    Ok(CheckedBackup {
+        file,
+        verified,
+        keys,
+        rotations,
+        has_external_work,
+        readability,
+        retention,
+        environments,
+    })
 }
 
 /// Returns the key that signed the backup.
@@ -116,6 +132,9 @@ struct ScannedBackup {
     covered: RestoreSize,
     rotations: RotationSummary,
     has_external_work: bool,
+    /// For a prefix restore, the selected secrets and the rows of all projects.
+    names: Vec<SecretName>,
+    projects: Vec<StoredSetting>,
 }
 
 /// The size of the part of a backup selected for restore.
@@ -135,12 +154,21 @@ fn scan(
     let mut covered = RestoreSize::default();
     let mut rotations = RotationSummary::default();
     let mut has_external_work = false;
+    let mut names = Vec::new();
+    let mut projects = Vec::new();
+    let is_partial = request.prefix.is_some();
     let verified = read_all(input, |_, record| {
+        if is_partial && projects.len() < PROJECTS_MAX {
+            projects.extend(project_row(&record));
+        }
         has_external_work |= request.prefix.is_none() && enables_external_work(&record, account_engines);
         match record {
             ContentRecord::Secret(secret) if request.covers(&secret) => {
                 covered.secrets += 1;
                 rotations.observe(&secret, now);
+                if is_partial && names.len() < PREFIX_RESTORE_SECRETS_MAX {
+                    names.push(secret.name.visible());
+                }
             }
             ContentRecord::Version(stored) if request.covers_name(&stored.name) => {
                 covered.bytes = covered.bytes.saturating_add(stored.version.sealed.ciphertext.len());
@@ -149,7 +177,7 @@ fn scan(
         }
         Ok::<(), FormatError>(())
     })?;
-    Ok(ScannedBackup { verified, covered, rotations, has_external_work })
+    Ok(ScannedBackup { verified, covered, rotations, has_external_work, names, projects })
 }
 
 /// Rejects a prefix that matches nothing, because a typo would delete secrets. Also limits the size, because a single

@@ -26,6 +26,7 @@ use tokio::time::{Instant, sleep};
 
 use super::check::{CheckedBackup, RequiredKmsKey, check, refused};
 use super::engines::{disable_displaced_mounts, is_destination, live_audit_devices};
+use super::environments::BackedUp;
 use super::format::{BackupReader, FormatError, Verified};
 use super::grants::{adopt, keep_last_use, relist};
 use super::live_safeguards::LiveSafeguards;
@@ -131,6 +132,7 @@ impl Backups {
         progress::report("verifying the backup", 0, None);
         let checked = check(file, self, request, now).await?;
         self.refuse_other_cluster(&checked, request)?;
+        self.refuse_other_environment(&checked.environments, self.is_own(&checked.verified)?)?;
         let level = checked.verified.header.feature_level;
         if request.prefix.is_none() && level >= FIELD_LEVELS_SINCE {
             self.dependencies.replica.require_level(level).await?;
@@ -159,6 +161,13 @@ impl Backups {
              other_cluster=true to replace them",
             hex::encode(origin)
         )))
+    }
+
+    fn refuse_other_environment(&self, backed_up: &BackedUp, is_own: bool) -> Result<(), AppError> {
+        if backed_up.is_empty() {
+            return Ok(());
+        }
+        backed_up.check(&self.dependencies.grants.projects(&self.dependencies.replica.view())?, is_own)
     }
 
     /// Returns whether the backup was taken from this cluster.
@@ -211,6 +220,7 @@ impl Backups {
         }
         let is_own = self.is_own(&checked.verified)?;
         let taken_at = checked.verified.header.time;
+        let environments = checked.environments.clone();
         let mut chunks = self.stage(id, checked, request).await?;
         self.rewind_staged(id, taken_at).await?;
         if request.prefix.is_none() {
@@ -229,6 +239,8 @@ impl Backups {
         if !is_own && request.prefix.is_none() {
             self.import_coverage(import).await?;
         }
+        // Staging takes long enough for a rename.
+        self.refuse_other_environment(&environments, is_own)?;
         let switch = SwitchRestore { id, chunks, caller: caller.fingerprint };
         self.dependencies.replica.record_rights(Command::SwitchRestore(switch.clone()), audit).await?;
         let before = self.dependencies.replica.view();

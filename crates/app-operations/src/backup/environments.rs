@@ -1,0 +1,115 @@
+//! Keeps a prefix restore from giving the values of one environment to the readers of another.
+//!
+//! Such a restore puts secrets under their names in the backup, and leaves projects and roles as they are. A name may since
+//! have passed to another environment, so the IDs on both sides are compared.
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::grants::KeySet;
+use hyperion_vault_core::auth::{ClusterSetting, SettingKind};
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::project::{Environment, EnvironmentId, Project};
+use hyperion_vault_core::project_rename::changes_of;
+use hyperion_vault_core::state::AccessRecord;
+use hyperion_vault_core::state::content::ContentRecord;
+use hyperion_vault_core::state::sealed::Sealable;
+use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
+use hyperion_vault_core::time::Timestamp;
+
+/// Returns the record if it is that of a project, which may be sealed.
+pub(super) fn project_row(record: &ContentRecord) -> Option<StoredSetting> {
+    let ContentRecord::Access(access) = record else { return None };
+    let AccessRecord::ClusterSetting(stored) = &**access else { return None };
+    (stored.setting.kind() == SettingKind::Project).then(|| stored.clone())
+}
+
+/// The secrets that a prefix selects, and the projects in their backup. It is empty for a full restore.
+#[derive(Clone)]
+pub(super) struct BackedUp {
+    names: Vec<SecretName>,
+    projects: Vec<Project>,
+    taken_at: Timestamp,
+}
+
+impl BackedUp {
+    pub(super) fn open(
+        names: Vec<SecretName>,
+        rows: Vec<StoredSetting>,
+        keys: &KeySet,
+        taken_at: Timestamp,
+    ) -> BackedUp {
+        let projects = rows.into_iter().filter_map(|mut row| {
+            row.open(keys);
+            let ClusterSetting::Project(project) = row.setting else { return None };
+            Some(*project)
+        });
+        BackedUp { names, projects: projects.collect(), taken_at }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.names.is_empty()
+    }
+
+    /// # Errors
+    /// [`AppError::Conflict`] if a secret would become part of another environment than its own.
+    pub(super) fn check(&self, live: &[Project], is_own_cluster: bool) -> Result<(), AppError> {
+        let mut last = None;
+        for name in &self.names {
+            let Some((project, environment)) = environment_at(live, name) else { continue };
+            // All secrets of a folder get the same answer, and their names are in order.
+            let pair =
+                Some((environment, environment_at(&self.projects, name).map(|(_, original)| original)));
+            if std::mem::replace(&mut last, pair) == pair {
+                continue;
+            }
+            if let Some(cause) = self.conflict(name, (project, environment), live, is_own_cluster) {
+                return Err(AppError::Conflict(format!(
+                    "the restore would give {name} to the readers of another environment, so nothing was changed: {cause}. \
+                     Restore a prefix without it, or first use `env rename` or `project rename` to undo the renames or to \
+                     free the name"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    fn conflict(
+        &self,
+        name: &SecretName,
+        (project, environment): (&Project, &Environment),
+        live: &[Project],
+        is_own_cluster: bool,
+    ) -> Option<String> {
+        let path = path_of(project, environment);
+        let id = project.id_of(environment);
+        let original = environment_at(&self.projects, name);
+        if original.is_some_and(|(project, original)| project.id_of(original) == id) {
+            return None;
+        }
+        if let Some(moved) = original.and_then(|(project, original)| find(live, project.id_of(original))) {
+            return Some(format!("the backup's {path} is now {moved}"));
+        }
+        // A backup from before the adoption has no IDs.
+        let changes = changes_of(project.renames.as_deref().unwrap_or_default(), &path);
+        let before = changes.into_iter().rfind(|change| change.at > self.taken_at).map(|change| change.from);
+        if let Some(former) = find(&self.projects, id).or(before).filter(|former| *former != path) {
+            return Some(format!("today's {path} was {former} when the backup was taken"));
+        }
+        // Another cluster's project of the same name is what an admin restores on purpose.
+        let (old, _) = original?;
+        (is_own_cluster || old.id == project.id)
+            .then(|| format!("the backup's {path} was deleted, and today's is a new environment"))
+    }
+}
+
+fn environment_at<'p>(projects: &'p [Project], name: &SecretName) -> Option<(&'p Project, &'p Environment)> {
+    projects.iter().find_map(|project| Some((project, project.environment_at(name)?)))
+}
+
+/// Returns the path of the environment with this ID.
+fn find(projects: &[Project], id: EnvironmentId) -> Option<String> {
+    projects.iter().find_map(|project| Some(path_of(project, project.environment_with(id)?)))
+}
+
+fn path_of(project: &Project, environment: &Environment) -> String {
+    format!("{}/{}", project.folder, environment.name)
+}
