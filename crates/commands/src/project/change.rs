@@ -1,5 +1,8 @@
 //! Shows the server's preview of a change to a project, and then its result.
 
+use std::sync::{Arc, OnceLock};
+
+use anyhow::ensure;
 use clap::Args;
 use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::projects::ProjectChange;
@@ -21,23 +24,36 @@ pub(super) struct ChangeOptions {
 }
 
 impl ChangeOptions {
-    /// Calls `send` with the value of `dry_run`. If there is a `word`, the user must type it after a preview. Returns
-    /// whether the change was made.
+    /// Calls `send` with a client and the value of `dry_run`. If there is a `word`, the user must type it after a preview,
+    /// and the change is made only if it is still the one that they saw. Returns whether it was made.
     pub(super) async fn run(
         &self,
         client: &Client,
         word: Option<&str>,
-        send: impl AsyncFn(bool) -> Result<ProjectChange, ClientError>,
+        send: impl AsyncFn(&Client, bool) -> Result<ProjectChange, ClientError>,
     ) -> anyhow::Result<bool> {
         let mut shown = Vec::new();
+        let mut sender = client.clone();
         if let Some(word) = word.filter(|_| !self.yes && !self.dry_run) {
-            let preview = explain(client, send(true).await).await?;
+            let (previewer, digest) = keeping_plan(client);
+            let preview = explain(client, send(&previewer, true).await).await?;
             preview.steps.iter().for_each(|step| report_error(&printable(&format!("will {step}"))));
             shown = warnings(&preview);
             shown.iter().for_each(|warning| report_error(warning));
             confirm(preview.steps.is_empty(), "These changes will be made.", &printable(word))?;
+            match digest.get() {
+                Some(digest) => sender = sender.confirming_plan(digest.clone()),
+                // An older server cannot check the plan itself.
+                None => {
+                    let again = explain(client, send(client, true).await).await?;
+                    ensure!(
+                        again.steps == preview.steps && again.warnings == preview.warnings,
+                        "the plan has changed since it was shown, so nothing was changed; start again to see the new plan"
+                    );
+                }
+            }
         }
-        let change = explain(client, send(self.dry_run).await).await?;
+        let change = explain(client, send(&sender, self.dry_run).await).await?;
         report_new_warnings(&change, &shown);
         self.print(&change)?;
         Ok(!self.dry_run)
@@ -50,6 +66,13 @@ impl ChangeOptions {
             (false, false) => steps(change),
         })
     }
+}
+
+/// Returns a client for one dry run, and the place where it leaves the digest of the plan.
+pub(super) fn keeping_plan(client: &Client) -> (Client, Arc<OnceLock<String>>) {
+    let digest = Arc::new(OnceLock::new());
+    let kept = Arc::clone(&digest);
+    (client.clone().on_plan(move |plan| drop(kept.set(plan.to_owned()))), digest)
 }
 
 pub(super) fn steps(change: &ProjectChange) -> String {

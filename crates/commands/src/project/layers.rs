@@ -90,7 +90,7 @@ async fn change(
     request: &LayersRequest,
     options: &ChangeOptions,
 ) -> anyhow::Result<()> {
-    let send = async |dry_run: bool| {
+    let send = async |client: &Client, dry_run: bool| {
         client.change_layers(project, &LayersRequest { dry_run, ..request.clone() }).await
     };
     options.run(client, Some("yes"), send).await.map(drop)

@@ -1,5 +1,7 @@
 //! Creates or adopts the environments of `init` and `env create`.
 
+use std::io::{self, IsTerminal};
+
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::projects::{EnvironmentRequest, PutProjectRequest};
 use hyperion_vault_api::text::SecretText;
@@ -8,7 +10,7 @@ use hyperion_vault_core::project::are_nested;
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_formats::{Entries, OutputFormat, write};
 
-use super::change::{report_new_warnings, warnings};
+use super::change::{keeping_plan, report_new_warnings, warnings};
 use super::environment::Environment;
 use super::older_servers::{Sequence, lacks_projects};
 use crate::failure::with_hint;
@@ -21,6 +23,8 @@ pub(super) struct Registration {
     method: Method,
     steps: Vec<String>,
     warnings: Vec<String>,
+    /// The digest of the plan, if a person sees it before it is carried out.
+    plan: Option<String>,
 }
 
 enum Method {
@@ -53,7 +57,8 @@ impl Registration {
         mut request: PutProjectRequest,
     ) -> anyhow::Result<Registration> {
         request.dry_run = true;
-        let previewed = client.put_project(project, &request).await;
+        let (previewer, digest) = keeping_plan(client);
+        let previewed = previewer.put_project(project, &request).await;
         request.dry_run = false;
         let planned = previewed.as_ref().map(|preview| preview.steps.clone()).unwrap_or_default();
         let (warnings, method) = match previewed {
@@ -82,7 +87,8 @@ impl Registration {
             Method::OneCall(_) => planned,
             Method::Unregistered(sequence) | Method::MapsOnly(sequence) => sequence.planned(),
         };
-        Ok(Registration { project: project.to_owned(), method, steps, warnings })
+        let plan = digest.get().filter(|_| io::stdin().is_terminal()).cloned();
+        Ok(Registration { project: project.to_owned(), method, steps, warnings, plan })
     }
 
     /// Returns what [`Registration::apply`] would do.
@@ -113,6 +119,10 @@ impl Registration {
         let project = &self.project;
         match &self.method {
             Method::OneCall(request) => {
+                let client = self
+                    .plan
+                    .clone()
+                    .map_or_else(|| client.clone(), |plan| client.clone().confirming_plan(plan));
                 let change = client.put_project(project, request).await.map_err(with_hint)?;
                 report_new_warnings(&change, &self.warnings);
                 let existing =

@@ -1,87 +1,19 @@
-//! Follows a rename on this machine: in the personal overrides, and in the project file.
+//! Follows a rename in the project file.
 
 use std::fs;
 use std::ops::Range;
-use std::time::Duration;
 
 use anyhow::Context;
-use hyperion_vault_api::client::{Client, PathVerb};
-use hyperion_vault_api::projects::EnvironmentRename;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use hyperion_vault_core::project_rename::moved;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::{FILE_BYTES_MAX, Personal, Project};
+use super::{FILE_BYTES_MAX, Project};
 use crate::input::read_text;
 use crate::output::{printable, report_error};
-use crate::remote::{MountRemote, block_on};
-
-/// Overrides and cached values are also used offline.
-const ASK_TIMEOUT: Duration = Duration::from_secs(2);
-
-impl Project {
-    /// Moves the overrides of environments that anyone has renamed. A user without overrides makes no request, unless they
-    /// `will_write` one, which an earlier rename must not take away later.
-    pub(crate) async fn follow_renames(&self, client: &Client, will_write: bool) -> anyhow::Result<()> {
-        if will_write || Personal::has_any() {
-            self.replay_renames(client, will_write).await?;
-        }
-        Ok(())
-    }
-
-    /// Like [`Project::follow_renames`], outside a runtime.
-    pub(crate) fn follow_renames_at(&self, remote: &MountRemote) -> anyhow::Result<()> {
-        if self.name.is_none() || !Personal::has_any() {
-            return Ok(());
-        }
-        // The command itself reports what is wrong with the connection.
-        let Ok(client) = self.apply_to(remote).and_then(|remote| client_without_login(&remote)) else {
-            return Ok(());
-        };
-        block_on(self.follow_renames(&client, false))
-    }
-
-    /// Returns whether there was a new rename. If the server can't tell, a later command asks again.
-    async fn replay_renames(&self, client: &Client, needs_latest: bool) -> anyhow::Result<bool> {
-        let Some(name) = self.name.as_ref().filter(|_| client.has_credentials()) else { return Ok(false) };
-        let client = client.clone().reaching_within(Duration::ZERO);
-        let project =
-            if FullPath::is_full(name) { name.clone() } else { format!("/{}/{name}", client.mount()) };
-        // This route spends no use of a token, and an older server refuses it before counting one.
-        let path = format!("admin/renames{project}");
-        let query = needs_latest.then_some(("consistency", "linearizable"));
-        let asking = client.request_path(PathVerb::Read, &path, query.as_slice(), None);
-        let Ok(Ok(body)) = tokio::time::timeout(ASK_TIMEOUT, asking).await else { return Ok(false) };
-        let Ok(renames) = serde_json::from_slice::<Vec<EnvironmentRename>>(&body) else { return Ok(false) };
-        let mut is_new = false;
-        for rename in &renames {
-            is_new |= Personal::follow_once(self, rename)?;
-        }
-        Ok(is_new)
-    }
-
-    pub(super) async fn follow_own_rename(
-        &self,
-        client: &Client,
-        from: &str,
-        to: &str,
-    ) -> anyhow::Result<()> {
-        // An older server records no renames.
-        if Personal::has_any() && !self.replay_renames(client, true).await? {
-            Personal::relocate(self, from, to)?;
-        }
-        Ok(())
-    }
-}
-
-/// An automatic login besides the command's own would spend a use of a secret ID.
-fn client_without_login(remote: &MountRemote) -> anyhow::Result<Client> {
-    // Building the usual client first replaces an expired saved token.
-    let usual = remote.client()?;
-    Ok(remote.connection.client_with(remote.connection.token()?.as_ref())?.in_mount(usual.mount()))
-}
+use crate::remote::MountRemote;
 
 /// Changes a project's or environment's path in the project file, if that uses the vault and mount of the rename. The rename
 /// has been made, so a failure is only a warning.

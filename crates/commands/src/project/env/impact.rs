@@ -100,7 +100,7 @@ impl Impact<'_> {
         broken.collect()
     }
 
-    /// Returns the environments of this project that have the map as a layer.
+    /// Returns the environments and previews of this project that have the map as a layer.
     async fn heirs(&self, warnings: &mut BTreeSet<String>) -> anyhow::Result<Vec<String>> {
         let Some(name) = &self.project.name else { return Ok(Vec::new()) };
         let mut heirs = match self.project.layers.iter().any(|layer| self.is_map(layer)) {
@@ -128,6 +128,14 @@ impl Impact<'_> {
         let recorded =
             details.layers.into_iter().filter(|(_, layers)| layers.iter().any(|it| it.path == self.map));
         heirs.extend(recorded.map(|(name, _)| name));
+        let is_affected =
+            |name: &String| heirs.contains(name) || self.project.environment.as_ref() == Some(name);
+        if details.project.environments.iter().any(|it| it.is_folder && is_affected(&it.name)) {
+            // An older server has no previews.
+            let mut previews = self.client.list_previews(name).await.unwrap_or_default();
+            previews.retain(|preview| is_affected(&preview.environment));
+            heirs.extend(previews.iter().map(|preview| format!("{}/{}", preview.environment, preview.name)));
+        }
         Ok(heirs)
     }
 }

@@ -96,8 +96,9 @@ async fn create(client: &Client, project: &str, args: &CreateArgs) -> anyhow::Re
             args.from.is_none(),
             UsageError("a preview inherits the variables of its environment; leave out --from".to_owned())
         );
-        let send =
-            async |dry_run: bool| client.create_preview(project, &preview_request(preview, dry_run)).await;
+        let send = async |client: &Client, dry_run: bool| {
+            client.create_preview(project, &preview_request(preview, dry_run)).await
+        };
         return args.options.run(client, None, send).await.map(drop);
     }
     let dry_run = args.options.dry_run;
@@ -146,7 +147,7 @@ async fn rename(
     args: &RenameArgs,
 ) -> anyhow::Result<()> {
     let name = project.name()?;
-    let send = async |dry_run: bool| {
+    let send = async |client: &Client, dry_run: bool| {
         let request =
             RenameProjectRequest { environment: Some(args.name.clone()), to: args.to.clone(), dry_run };
         client.rename_project(name, &request).await
@@ -158,12 +159,13 @@ async fn rename(
     let nearest = Project::find().ok().flatten();
     let file = if project.path.is_file() { Some(project) } else { nearest.as_ref() };
     update_file(file, remote, &Renamed { mount: client.mount(), from: &from, to: &to });
-    project.follow_own_rename(client, &from, &to).await
+    project.identify_environments(client, false).await?;
+    project.rename_personal(&from, &to)
 }
 
 async fn delete(client: &Client, project: &Project, args: &DeleteArgs) -> anyhow::Result<()> {
     let name = project.name()?;
-    let send = async |dry_run: bool| {
+    let send = async |client: &Client, dry_run: bool| {
         if let Some(preview) = args.name.split_once('/') {
             return client.delete_preview(name, &preview_request(preview, dry_run)).await;
         }

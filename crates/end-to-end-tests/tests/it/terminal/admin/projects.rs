@@ -1,5 +1,6 @@
 //! `project`, and the commands that owners run with `--in`.
 
+mod environment_ids;
 mod upkeep;
 
 use serde_json::json;

@@ -1,0 +1,244 @@
+//! An environment keeps its identity through renames, and a new one of the same name is another.
+
+use std::fs;
+
+use hyperion_vault_core::project::{ENVIRONMENT_IDS_SINCE, LAYERS_SINCE, PROJECT_SETTINGS_SINCE};
+use reqwest::Method;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+use super::{Cli, start, token, user};
+use crate::terminal::{shell_in_pty, shell_line};
+use crate::vault::{ADMIN, Vault, expect};
+
+const SWAP: [[&str; 2]; 3] = [["dev", "tmp"], ["prod", "dev"], ["tmp", "prod"]];
+
+/// Creates `shop/dev` and `shop/prod`, whose `WHO` is their first name.
+fn shop(vault: &Vault) -> Cli<'_> {
+    let admin = Cli::admin(vault);
+    admin.ok("project create shop -e dev,prod");
+    for name in ["dev", "prod"] {
+        admin.piped(&format!("env set WHO --in shop -e {name}"), name, 0, "");
+    }
+    admin
+}
+
+fn just_below_ids() -> Vault {
+    let level = (ENVIRONMENT_IDS_SINCE - 1).to_string();
+    Vault::start(&[("VAULT_READ_AUTH", "token"), ("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", &level)])
+}
+
+/// Renames as a colleague does, on another machine.
+async fn rename(vault: &Vault, pairs: &[[&str; 2]]) {
+    for [from, to] in pairs {
+        let body = json!({"environment": from, "to": to});
+        vault.expect(Method::POST, "/v1/admin/projects/shop/rename", body, 200).await;
+    }
+}
+
+async fn ids(vault: &Vault, project: &str) -> Value {
+    let path = format!("/v1/admin/projects/{project}");
+    vault.expect(Method::GET, &path, Value::Null, 200).await["environment_ids"].clone()
+}
+
+#[track_caller]
+fn who(cli: &Cli<'_>, environment: &str) -> String {
+    cli.ok(&format!("run --in shop -e {environment} -- printenv WHO")).trim().to_owned()
+}
+
+fn backup_level(admin: &Cli<'_>) -> Value {
+    serde_json::from_str::<Value>(admin.ok("backup -").lines().next().unwrap()).unwrap()["feature_level"]
+        .clone()
+}
+
+/// Saves an override as releases without IDs did.
+fn save_by_name(vault: &Vault, map: &str, value: &str) {
+    let folder = vault.home().join("config/hyperion-vault/personal");
+    fs::create_dir_all(&folder).unwrap();
+    let name = hex::encode(Sha256::digest(json!([null, null, map]).to_string()));
+    fs::write(folder.join(format!("{name}.json")), json!({"WHO": value}).to_string()).unwrap();
+}
+
+#[tokio::test]
+async fn an_id_survives_every_change_and_is_never_reused() {
+    let vault = start();
+    let admin = shop(&vault);
+    let first = ids(&vault, "shop").await;
+    assert!(first["dev"].is_string() && first["dev"] != first["prod"], "{first}");
+    rename(&vault, &SWAP).await;
+    admin.ok("env create qa --in shop");
+    let web = token(&admin, "web --in shop --read dev");
+    admin.ok("project rename shop store --yes");
+    web.expect("run --in shop -e dev -- true", 4, "shop was renamed to store");
+    let swapped = ids(&vault, "store").await;
+    assert_eq!([&swapped["dev"], &swapped["prod"]], [&first["prod"], &first["dev"]]);
+    admin.ok("project rename store shop --yes");
+    admin.ok("env delete qa --in shop --yes");
+    assert_eq!(backup_level(&admin), LAYERS_SINCE, "none of that stores an ID");
+
+    let mut seen = vec![swapped["qa"].clone()];
+    for _ in 0..2 {
+        admin.ok("env create qa --in shop");
+        let id = ids(&vault, "shop").await["qa"].clone();
+        assert!(id.is_string() && !seen.contains(&id), "{id}");
+        assert_eq!(backup_level(&admin), ENVIRONMENT_IDS_SINCE);
+        seen.push(id);
+        admin.ok("env delete qa --in shop --yes");
+    }
+
+    // A widened role is replaced.
+    admin.ok("role edit shop-dev --allow read:other");
+    admin.expect("project create shop", 0, "created role");
+    assert_eq!(ids(&vault, "shop").await["prod"], first["dev"]);
+}
+
+#[tokio::test]
+async fn an_owner_records_settings_that_other_changes_keep() {
+    let vault = start();
+    let admin = shop(&vault);
+    let ada = user(&admin, "ada");
+    let level = backup_level(&admin);
+    let set = async |body: Value, status| {
+        let request = vault.request(Method::POST, "/v1/admin/projects/shop/settings");
+        expect(request.bearer_auth(&ada.token).json(&body), status).await
+    };
+    admin.ok("project grant shop ada --write dev");
+    set(json!({"expand": true}), 403).await;
+    admin.ok("project edit shop --add-owner ada");
+    set(json!({"expand": true, "mask": true}), 200).await;
+    assert_eq!(backup_level(&admin), PROJECT_SETTINGS_SINCE);
+    set(json!({"expand": false, "mask": false}), 200).await;
+    assert_eq!(backup_level(&admin), level);
+
+    set(json!({"expand": true}), 200).await;
+    rename(&vault, &[["dev", "local"]]).await;
+    admin.ok("project layer shop -e prod --add local --yes");
+    admin.ok("project create mall --from shop --yes");
+    for project in ["shop", "mall"] {
+        let request = vault.request(Method::GET, &format!("/v1/secrets/{project}/local")).bearer_auth(ADMIN);
+        let response = request.header("x-vault-layers", "true").send().await.unwrap();
+        let record: Value =
+            serde_json::from_slice(response.headers()["x-vault-environment"].as_bytes()).unwrap();
+        assert_eq!([&record["expand"], &record["mask"]], [true, false], "{project}");
+        assert_eq!(record["id"], ids(&vault, project).await["local"]);
+    }
+}
+
+/// Regression test: renames were replayed by name, so an override for dev could land in prod.
+#[tokio::test]
+async fn an_override_stays_with_its_environment() {
+    let vault = start();
+    let admin = shop(&vault);
+    let bob = user(&admin, "bob");
+    admin.ok("project grant shop bob --write dev");
+    bob.piped("env set WHO --personal --in shop -e dev", "mine", 0, "");
+    rename(&vault, &SWAP).await;
+    admin.ok("project grant shop bob --read dev");
+    bob.expect("run --in shop -e dev -- true", 0, "no longer the environment");
+    assert_eq!([who(&bob, "dev"), who(&bob, "prod")], ["prod", "mine"]);
+
+    admin.ok("env delete prod --in shop --yes");
+    admin.ok("env create prod --from dev --in shop --yes");
+    assert_eq!(who(&admin, "prod"), "prod");
+}
+
+#[tokio::test]
+async fn overrides_by_name_go_to_the_environment_for_which_they_were_written() {
+    for vault in [start(), just_below_ids()] {
+        let admin = shop(&vault);
+        admin.ok("env create qa --from dev --in shop --yes");
+        save_by_name(&vault, "shop/qa", "deleted");
+        admin.ok("env delete qa --in shop --yes");
+        rename(&vault, &SWAP).await;
+        rename(&vault, &[["dev", "qa"]]).await;
+        admin.ok("env create dev --from qa --in shop --yes");
+        save_by_name(&vault, "shop/dev", "newer");
+        assert_eq!(["dev", "prod", "qa"].map(|name| who(&admin, name)), ["newer", "dev", "prod"]);
+
+        save_by_name(&vault, "shop/prod", "mine");
+        admin.ok("project show shop");
+        rename(&vault, &SWAP).await;
+        for _ in 0..2 {
+            assert_eq!(["dev", "prod", "qa"].map(|name| who(&admin, name)), ["mine", "newer", "prod"]);
+        }
+    }
+}
+
+/// Regression test: production's values were restored under a name that the readers of dev had taken over.
+#[tokio::test]
+async fn a_prefix_restore_gives_no_values_to_another_environment() {
+    let vault = start();
+    let admin = shop(&vault);
+    admin.ok("backup adopted.jsonl");
+    let restore = "restore adopted.jsonl --prefix shop/ --yes";
+    rename(&vault, &SWAP).await;
+    admin.expect(restore, 1, "the backup's shop/dev is now shop/prod");
+    admin.expect("restore adopted.jsonl --prefix shop/prod --dry-run", 1, "shop/prod is now shop/dev");
+    assert_eq!([who(&admin, "dev"), who(&admin, "prod")], ["prod", "dev"]);
+
+    rename(&vault, &SWAP).await;
+    admin.piped("env set WHO --in shop -e prod", "damaged", 0, "");
+    admin.ok(restore);
+    assert_eq!([who(&admin, "dev"), who(&admin, "prod")], ["dev", "prod"]);
+
+    admin.ok("env delete prod --in shop --yes");
+    admin.ok("env create prod --in shop");
+    admin.expect(restore, 1, "today's is a new environment");
+    admin.ok("restore adopted.jsonl --prefix shop/dev --yes");
+
+    admin.ok("project delete shop --keep-secrets --yes");
+    admin.ok("backup plain.jsonl");
+    admin.ok("project create shop");
+    admin.ok("restore plain.jsonl --prefix shop/ --yes");
+    rename(&vault, &SWAP).await;
+    admin.expect("restore plain.jsonl --prefix shop/ --yes", 1, "today's shop/dev was shop/prod");
+}
+
+#[test]
+fn commands_on_secrets_name_what_stays_behind() {
+    let vault = start();
+    let admin = shop(&vault);
+    admin.ok("project layer shop -e prod --add dev --yes");
+    admin.expect(
+        "secret mv shop/prod aside",
+        0,
+        "roles (shop-prod, shop-prod-read), layers and personal overrides",
+    );
+    admin.expect("secret mv aside shop/prod", 0, "the holders of shop-prod and shop-prod-read can read it");
+    admin.expect("delete secret/metadata/shop/dev --yes", 0, "shop/dev was a layer");
+    admin.ok("env delete prod --in shop --yes");
+    admin.expect("secret undelete shop/prod", 0, "has no roles, layers");
+}
+
+#[tokio::test]
+async fn a_confirmation_is_bound_to_its_plan() {
+    let vault = start();
+    let admin = shop(&vault);
+    let delete = |plan: Option<&str>| {
+        let request = vault.request(Method::POST, "/v1/admin/projects/shop/delete").bearer_auth(ADMIN);
+        let request = request.json(&json!({"environment": "dev", "dry_run": plan.is_none()}));
+        plan.into_iter().fold(request, |request, plan| request.header("x-vault-plan", plan))
+    };
+    let plan =
+        async || delete(None).send().await.unwrap().headers()["x-vault-plan"].to_str().unwrap().to_owned();
+    let shown = plan().await;
+    admin.ok("env delete dev --in shop --yes");
+    admin.ok("env create dev --in shop");
+    expect(delete(Some(&shown)), 409).await;
+    let shown = plan().await;
+    admin.ok("project create wiki -e dev");
+    expect(delete(Some(&shown)), 200).await;
+
+    // A colleague swaps the names while the prompt is open.
+    admin.ok("env create dev --in shop");
+    let renames = SWAP.map(|[from, to]| shell_line(&["env", "rename", from, to, "--in", "shop", "--yes"]));
+    let line = format!(
+        "(for _ in $(seq 400); do grep -qs will screen && break; sleep 0.05; done; {}; echo swapped) </dev/null & \
+         {} 2>screen; cat screen",
+        renames.join("; "),
+        shell_line(&["env", "delete", "dev", "--in", "shop"])
+    );
+    let (_, shown) = shell_in_pty(&vault, &line, &[("swapped", "dev")]);
+    assert!(shown.contains("the plan has changed"), "{shown}");
+    assert_eq!(who(&admin, "dev"), "prod");
+}
