@@ -222,8 +222,7 @@ impl ClusterSettings {
         name: &AuthName,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        let user =
-            Name::Login { kind: "user", mount: mount.clone(), name: name.clone(), alias: name.clone() };
+        let user = Name::User { mount: mount.clone(), name: name.clone() };
         let mount = mount.clone();
         let name = name.clone();
         let _lock = self.replica.lock_grants().await;

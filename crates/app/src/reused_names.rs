@@ -3,25 +3,31 @@
 //! Records refer to roles, policies and paths by name, and may do so before those exist, as Terraform often does. So the
 //! change succeeds, with a [notice](request::notify). Rows are not verified here, because a notice grants nothing.
 
+mod attachments;
+mod person;
+
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind};
-use hyperion_vault_core::identity::{IdentityKind, IdentityName};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting};
+use hyperion_vault_core::identity::{IdentityId, IdentityName};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
-use hyperion_vault_core::state::StateFault;
-use hyperion_vault_core::state::table::identities::{self, UniqueKey};
+use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::table::policies::StoredPolicy;
-use hyperion_vault_core::state::table::{cluster_settings, meta, roles};
+use hyperion_vault_core::state::table::roles;
 use hyperion_vault_core::time::Timestamp;
+
+pub use attachments::INVITED;
+pub(crate) use attachments::{Attachment, attachments};
 
 use crate::error::AppError;
 use crate::ports::View;
 use crate::state::holders::{self, Holder, Order, referenced_roles};
 use crate::state::replica::{Replica, request};
 use crate::state::scan::visit_table;
+use person::Entity;
 
 /// The most rows of each table that are examined.
 const ROWS_MAX: usize = 50_000;
@@ -34,12 +40,21 @@ pub enum Name {
     Role(RoleName),
     Policy(PolicyName),
     Group(IdentityName),
-    /// A user or an `AppRole`, with the alias that selects its entity.
-    Login {
-        kind: &'static str,
+    Entity(IdentityName),
+    User {
         mount: AuthName,
         name: AuthName,
-        alias: AuthName,
+    },
+    /// A user whose invitation has already checked that their entity has no [attachments].
+    Invitee {
+        mount: AuthName,
+        name: AuthName,
+    },
+    /// Its role ID selects its entity.
+    AppRole {
+        mount: AuthName,
+        name: AuthName,
+        role_id: AuthName,
     },
     LoginRole {
         mount: AuthName,
@@ -58,16 +73,15 @@ pub enum Name {
 impl Name {
     /// Returns the names that a setting occupies.
     pub(crate) fn of_setting(mount: &AuthName, name: &AuthName, setting: &ClusterSetting) -> Vec<Name> {
-        let login = |kind, alias: &AuthName| Name::Login {
-            kind,
-            mount: mount.clone(),
-            name: name.clone(),
-            alias: alias.clone(),
-        };
         let role = Name::LoginRole { mount: mount.clone(), name: name.clone() };
         match setting {
-            ClusterSetting::User(_) => vec![login("user", name)],
-            ClusterSetting::AppRole(app) => vec![login("AppRole", &app.role_id), role],
+            ClusterSetting::User(_) => vec![Name::User { mount: mount.clone(), name: name.clone() }],
+            ClusterSetting::AppRole(app) => {
+                vec![
+                    Name::AppRole { mount: mount.clone(), name: name.clone(), role_id: app.role_id.clone() },
+                    role,
+                ]
+            }
             // The token mount always exists, and gets a row when it is first tuned.
             ClusterSetting::Mount(method) if method.method.role_kind().is_some() => {
                 vec![Name::AuthMount(mount.clone())]
@@ -89,14 +103,20 @@ impl Name {
 
     /// Describes what refers to the name now. A use case calls it before it adds references of its own.
     pub async fn notice_if_taken(&self, replica: &Replica, audit: &mut AuditContext) -> Option<String> {
-        let found = Box::pin(self.describe_references(replica, audit.is_admin())).await?;
+        let references = Box::pin(self.references(replica, audit.is_admin())).await;
+        let advice = references.advice().unwrap_or_default();
+        let found = references.describe()?;
         let (kind, name) = self.label();
         Some(match self {
             Name::Role(_) | Name::Policy(_) => {
                 format!("the new {kind} {name} applies at once to those that still name it: {found}")
             }
-            Name::Login { .. } | Name::Account { .. } => {
-                format!("{kind} {name} inherits from the existing entity for that name: {found}")
+            Name::Entity(_)
+            | Name::User { .. }
+            | Name::Invitee { .. }
+            | Name::AppRole { .. }
+            | Name::Account { .. } => {
+                format!("{kind} {name} inherits what already belongs to that name: {found}{advice}")
             }
             Name::Group(_) | Name::LoginRole { .. } | Name::AuthMount(_) | Name::SecretsMount(_) => {
                 format!("existing rules name the {kind} {name}, and apply to it at once: {found}")
@@ -106,10 +126,12 @@ impl Name {
 
     /// Call it after a role, policy or user was deleted, or a person has left.
     pub(crate) async fn announce_freed(&self, replica: &Replica, audit: &mut AuditContext) {
-        let Some(found) = Box::pin(self.describe_references(replica, audit.is_admin())).await else { return };
+        let Some(found) = Box::pin(self.references(replica, audit.is_admin())).await.describe() else {
+            return;
+        };
         let (kind, name) = self.label();
         let verb =
-            if matches!(self, Name::Login { .. } | Name::Account { .. }) { "inherit" } else { "apply to" };
+            if matches!(self, Name::User { .. } | Name::Account { .. }) { "inherit" } else { "apply to" };
         request::notify(format!("a new {kind} named {name} would {verb}: {found}"));
     }
 
@@ -118,7 +140,9 @@ impl Name {
             Name::Role(name) => ("role", name.as_str()),
             Name::Policy(name) => ("policy", name.as_str()),
             Name::Group(name) => ("group", name.as_str()),
-            Name::Login { kind, name, .. } => (*kind, name.as_str()),
+            Name::Entity(name) => ("entity", name.as_str()),
+            Name::User { name, .. } | Name::Invitee { name, .. } => ("user", name.as_str()),
+            Name::AppRole { name, .. } => ("AppRole", name.as_str()),
             Name::LoginRole { name, .. } => ("login role", name.as_str()),
             Name::Account { name, .. } => ("account", name.as_str()),
             Name::AuthMount(path) => ("auth method", path.as_str()),
@@ -127,7 +151,7 @@ impl Name {
     }
 
     /// The change has been made, so a failure becomes part of the notice.
-    async fn describe_references(&self, replica: &Replica, shows_names: bool) -> Option<String> {
+    async fn references(&self, replica: &Replica, shows_names: bool) -> References {
         let mut found = References { shows_names, ..References::default() };
         if let Err(error) = self.find_references(replica, &mut found).await {
             tracing::warn!(cause = error.cause(), "cannot check what refers to a name");
@@ -137,20 +161,18 @@ impl Name {
             let (kind, name) = self.label();
             request::notify(format!("not all records could be checked for references to the {kind} {name}"));
         }
-        found.describe()
+        found
     }
 
     async fn find_references(&self, replica: &Replica, found: &mut References) -> Result<(), AppError> {
         let view = &replica.view();
         match self {
             Name::Role(_) | Name::Policy(_) => found.add_holders(view, self, replica.now(view)?).await?,
-            Name::Login { mount, alias, .. } => {
-                if let Some(accessor) = found.add_entity(view, mount, alias)? {
-                    let fields =
-                        ["id", "name", &format!("aliases.{mount}."), &format!("aliases.{accessor}.")]
-                            .map(str::to_owned);
-                    found.add_templates(view, &fields).await?;
-                }
+            Name::Entity(name) => found.add_used_templates(view, &["name".to_owned()], name.as_str()).await?,
+            Name::User { mount, name } => found.add_user(view, mount, name, Entity::Unchecked).await?,
+            Name::Invitee { mount, name } => found.add_user(view, mount, name, Entity::Blank).await?,
+            Name::AppRole { mount, role_id, .. } => {
+                found.add_login(view, mount, role_id, Entity::Unchecked).await?
             }
             Name::Account { mount, accessor, .. } => {
                 let fields = [mount.as_str(), accessor.as_str()]
@@ -213,6 +235,8 @@ struct References {
     named: Vec<String>,
     counted: BTreeMap<&'static str, usize>,
     is_partial: bool,
+    /// The alias through which a login gets an entity that is not blank.
+    alias: Option<IdentityId>,
 }
 
 impl References {
@@ -226,6 +250,17 @@ impl References {
 
     fn count(&mut self, kind: &'static str) {
         *self.counted.entry(kind).or_default() += 1;
+    }
+
+    fn is_empty(&self) -> bool {
+        self.named.is_empty() && self.counted.is_empty()
+    }
+
+    /// Returns a clause that tells an admin how to give the login an entity of its own.
+    fn advice(&self) -> Option<String> {
+        let alias = self.alias.filter(|_| self.shows_names)?;
+        let command = ShellCommand::new("delete").arg(format_args!("identity/entity-alias/id/{alias}"));
+        Some(format!("; if this is someone else, separate them with `{command}`"))
     }
 
     fn describe(mut self) -> Option<String> {
@@ -278,47 +313,6 @@ impl References {
             }
         })
         .await
-    }
-
-    /// Adds the policies whose paths depend on one of these fields of an entity, as those of personal folders do.
-    async fn add_templates(&mut self, view: &View, fields: &[String]) -> Result<(), AppError> {
-        let placeholders = Vec::from_iter(fields.iter().map(|field| format!("identity.entity.{field}")));
-        self.visit_policies(view, |found, StoredPolicy { name, text, .. }| {
-            // Vault's default policy lets each entity read its own record.
-            let mut paths = text.split('"').filter(|quoted| !quoted.starts_with("identity/"));
-            if paths.any(|path| placeholders.iter().any(|placeholder| path.contains(placeholder))) {
-                found.add("personal path", &format_args!("in policy {name}"));
-            }
-        })
-        .await
-    }
-
-    /// Returns the mount's accessor if the alias has an entity.
-    fn add_entity(
-        &mut self,
-        view: &View,
-        mount: &AuthName,
-        alias: &AuthName,
-    ) -> Result<Option<String>, StateFault> {
-        let row = cluster_settings::get(&**view, mount, SettingKind::Mount, &AuthName::default())?;
-        let Some(ClusterSetting::Mount(mount)) = row.map(|row| row.setting) else { return Ok(None) };
-        let key = UniqueKey::AliasName { mount_accessor: &mount.api_accessor(), name: alias.as_str() };
-        let Some(stored) = identities::find(&**view, IdentityKind::Entity, key)? else { return Ok(None) };
-        let entity = stored.identity;
-        for id in &entity.groups {
-            let Some(group) = identities::get(&**view, IdentityKind::Group, *id)? else { continue };
-            let group = group.identity;
-            if group.roles.is_some() || group.policies.iter().next().is_some() || !group.groups.is_empty() {
-                self.add("group", &group.name);
-            }
-        }
-        referenced_roles(&entity, meta::clock(&**view)?).iter().for_each(|name| self.add("role", name));
-        entity.policies.iter().for_each(|name| self.add("policy", name));
-        entity.aliases.iter().skip(1).for_each(|_| self.count("linked login"));
-        self.named.extend(entity.metadata.iter().next().map(|_| "metadata".to_owned()));
-        self.named.extend(entity.factors.is_some().then(|| "second-factor enrollment".to_owned()));
-        self.named.extend(entity.is_disabled.then(|| "disabled".to_owned()));
-        Ok(Some(mount.api_accessor()))
     }
 
     async fn visit_policies(

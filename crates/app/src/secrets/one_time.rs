@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_cluster::InternalCall;
+use hyperion_vault_core::identity::IdentityId;
 use hyperion_vault_core::limits::TOKEN_TEXT_BYTES_MAX;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::service_token::{Accessor, ServiceToken, TokenText};
@@ -19,11 +20,10 @@ use hyperion_vault_core::usage::Owner;
 use hyperion_vault_crypto::{KEY_BYTES, NONCE_BYTES, OneTimeCode, Plaintext};
 use zeroize::Zeroizing;
 
+pub use hyperion_vault_core::state::table::one_time::SHARE_PATH;
+
 use crate::error::AppError;
 use crate::state::replica::{ChangeError, Replica};
-
-/// The creation path that marks a row as a share.
-pub const SHARE_PATH: &str = "v1/shares";
 
 /// The code of one kind never retrieves a value of the other.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -67,6 +67,8 @@ pub struct OneTimeInfo {
     pub ttl: Seconds,
     pub path: String,
     pub created_by: String,
+    /// Known for the people of a directory or identity provider, where a name can pass to another entity.
+    pub creator_entity: Option<IdentityId>,
     pub wrapped_accessor: Option<Accessor>,
 }
 
@@ -78,6 +80,7 @@ impl OneTimeInfo {
             ttl: row.expires_at.since(row.created_at),
             path: row.path.to_string(),
             created_by: row.created_by.to_string(),
+            creator_entity: row.owner.as_ref().and_then(Owner::as_entity),
             wrapped_accessor: row.wrapped_accessor,
         }
     }

@@ -3,6 +3,7 @@
 use hyperion_vault_core::identity::{Identity, StoredIdentity};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy_name::PolicyNames;
+use hyperion_vault_core::project::Project;
 use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::state::sealed::AsStored;
 use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
@@ -88,4 +89,10 @@ pub fn referenced_roles(identity: &Identity, now: Timestamp) -> Vec<RoleName> {
     roles.sort_unstable();
     roles.dedup();
     roles
+}
+
+/// Whether the project lists this entity or group, or one that was merged into it.
+#[must_use]
+pub fn is_owner(project: &Project, identity: &Identity) -> bool {
+    identity.merged.iter().chain([&identity.id]).any(|id| project.owners.contains(&(identity.kind, *id)))
 }

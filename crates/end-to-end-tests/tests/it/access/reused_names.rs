@@ -2,10 +2,11 @@
 
 use hyperion_vault_api::people::NOTICE_HEADER;
 use reqwest::{Method, RequestBuilder};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::single_sign_on::Provider;
-use super::{get_as, post, user, with_userpass};
+use super::{get, get_as, log_in, post, post_as, put_secret, status, user, with_userpass};
+use crate::vault::{ADMIN, Vault, expect};
 
 async fn notice(request: RequestBuilder, status: u16) -> String {
     let response = request.send().await.unwrap();
@@ -69,8 +70,119 @@ async fn announces_each_kind_of_name_and_keeps_the_status() {
         ("auth/apps/role/ci", json!({"token_ttl": 60}), 204, "policy old"),
     ] {
         let found = notice(vault.admin(Method::POST, &format!("/v1/{path}")).json(&body), status).await;
-        assert_eq!(found.rsplit(": ").next(), Some(expected), "{path}: {found}");
+        let list = found.split("; ").next().unwrap();
+        assert_eq!(list.rsplit(": ").next(), Some(expected), "{path}: {found}");
     }
     let warnings = post(&vault, "identity/group", json!({"name": "ops"})).await["warnings"].to_string();
     assert!(warnings.contains("policy old"), "{warnings}");
+}
+
+const SHOP: &str = "admin/projects/shop";
+
+async fn create_user(vault: &Vault, name: &str) -> String {
+    let request = vault.admin(Method::POST, &format!("/v1/auth/userpass/users/{name}"));
+    notice(request.json(&json!({"password": "new"})), 204).await
+}
+
+async fn delete(vault: &Vault, path: &str) -> String {
+    notice(vault.admin(Method::DELETE, &format!("/v1/{path}")), 204).await
+}
+
+/// Regression test: a new user owned the projects of a deleted namesake, and nothing said so.
+#[tokio::test]
+async fn lists_everything_that_a_new_user_inherits_and_how_to_avoid_it() {
+    let vault = with_userpass().await;
+    let ada = user(&vault, "ada", json!({})).await;
+    let id = get_as(&vault, &ada, "auth/token/lookup-self").await["data"]["entity_id"].take();
+    let environments = json!({"environments": [{"name": "dev"}, {"name": "prod"}]});
+    vault.expect(Method::PUT, &format!("/v1/{SHOP}"), environments, 200).await;
+    vault.expect(Method::PATCH, &format!("/v1/{SHOP}"), json!({"add_people": ["ada"]}), 200).await;
+    post(&vault, "identity/group", json!({"name": "oncall", "member_entity_ids": [id]})).await;
+    post(
+        &vault,
+        &format!("{SHOP}/access"),
+        json!({"kind": "person", "name": "ada", "access": {"prod": "read"}}),
+    )
+    .await;
+    let brief = json!({"kind": "person", "name": "ada", "access": {"dev": "read"}, "duration_secs": 600, "reason": "fix"});
+    post(&vault, &format!("{SHOP}/temporary-access"), brief).await;
+    let token = json!({"name": "web", "environment": "prod", "level": "read"});
+    post_as(&vault, &ada, &format!("{SHOP}/tokens"), token, 201).await;
+    post_as(&vault, &ada, "shares", json!({"value": "v"}), 201).await;
+    let policy = r#"path "auth/userpass/users/ada/password" { capabilities = ["update"] }"#;
+    post(&vault, "sys/policies/acl/buddy", json!({"policy": policy})).await;
+
+    let list = "owned project shop, group oncall, temporary role shop-dev-read, role shop-prod-read, \
+                project credential web, management rule in policy buddy, 1 unopened share";
+    assert_eq!(
+        delete(&vault, "auth/userpass/users/ada").await,
+        format!("a new user named ada would inherit: {list}")
+    );
+    let refusal = post_as(&vault, ADMIN, "admin/people/invite", json!({"name": "ada"}), 400).await;
+    assert!(refusal.to_string().contains("would inherit"), "{refusal}");
+    let alias = get(&vault, &format!("identity/entity/id/{}", id.as_str().unwrap())).await;
+    let alias = format!("identity/entity-alias/id/{}", alias["data"]["aliases"][0]["id"].as_str().unwrap());
+    assert_eq!(
+        create_user(&vault, "ada").await,
+        format!(
+            "user ada inherits what already belongs to that name: {list}; if this is someone else, separate them \
+             with `hyperion-vault delete {alias}`"
+        )
+    );
+
+    delete(&vault, &alias).await;
+    let newcomer = log_in(&vault, "userpass/login/ada", json!({"password": "new"})).await;
+    for path in [&format!("{SHOP}/access"), "secrets/shop/prod", "secrets/shop/dev"] {
+        assert_eq!(status(&vault, &newcomer, path).await, 403, "{path}");
+    }
+}
+
+/// Without an entity, only the secrets in a personal folder show that its name was in use.
+#[tokio::test]
+async fn announces_a_personal_folder_that_has_outlived_its_entity() {
+    let vault = with_userpass().await;
+    post(&vault, "sys/mounts/old", json!({"type": "kv"})).await;
+    for (name, path) in [
+        ("home", "secret/data/home/{{identity.entity.aliases.userpass.name}}/*"),
+        ("notes", "old/{{ identity.entity.name }}"),
+    ] {
+        let policy = format!(r#"path "{path}" {{ capabilities = ["read"] }}"#);
+        post(&vault, &format!("sys/policies/acl/{name}"), json!({"policy": policy})).await;
+    }
+    for name in ["home/adam/key", "home/eve/key"] {
+        put_secret(&vault, name).await;
+    }
+    post(&vault, "old/adam", json!({"key": "v"})).await;
+    let inherits = |who: &str, policy: &str| {
+        format!("{who} inherits what already belongs to that name: personal path in policy {policy}")
+    };
+
+    assert_eq!(create_user(&vault, "ada").await, "");
+    assert_eq!(create_user(&vault, "adam").await, inherits("user adam", "home"));
+    for (name, expected) in [("eve", inherits("user eve", "home")), ("ivy", String::new())] {
+        let invitation = vault.admin(Method::POST, "/v1/admin/people/invite").json(&json!({"name": name}));
+        assert_eq!(notice(invitation, 201).await, expected);
+    }
+    for (name, expected) in [("adam", json!([inherits("entity adam", "notes")])), ("ada", Value::Null)] {
+        assert_eq!(post(&vault, "identity/entity", json!({"name": name})).await["warnings"], expected);
+    }
+}
+
+/// Regression test: the next account with an address could list and revoke the shares of the earlier one.
+#[tokio::test]
+async fn shares_stay_with_the_account_that_created_them() {
+    let vault = with_userpass().await;
+    let provider = Provider::start(&vault).await;
+    let sign_on = async |subject: &str| {
+        provider.token(json!({"sub": subject, "email": "ada@example.org", "email_verified": true})).await
+    };
+    let first = sign_on("1").await;
+    post_as(&vault, &first, "shares", json!({"value": "v"}), 201).await;
+    let listed = get_as(&vault, &sign_on("1").await, "shares").await;
+    let path = format!("/v1/shares/{}", listed[0]["id"].as_str().unwrap());
+
+    let successor = sign_on("2").await;
+    assert_eq!(get_as(&vault, &successor, "shares").await, json!([]));
+    expect(vault.request(Method::DELETE, &path).bearer_auth(&successor), 404).await;
+    expect(vault.request(Method::DELETE, &path).bearer_auth(&first), 204).await;
 }

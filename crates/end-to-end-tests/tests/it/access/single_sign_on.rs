@@ -71,7 +71,7 @@ impl<'a> Provider<'a> {
     }
 
     /// Returns the token of a sign-on with the default role.
-    async fn token(&self, claims: Value) -> String {
+    pub(super) async fn token(&self, claims: Value) -> String {
         self.sign_on_with(("oidc", ""), claims, 200).await["auth"]["client_token"]
             .as_str()
             .unwrap()

@@ -8,15 +8,15 @@ use hyperion_vault_core::policy::{Capability, ParameterRules, Requirement, canon
 use hyperion_vault_core::project::Project;
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::table::identities::UniqueKey;
-use hyperion_vault_core::state::table::{cluster_settings, identities, policies, roles};
+use hyperion_vault_core::state::table::{cluster_settings, policies, roles};
 use hyperion_vault_core::time::Seconds;
 use serde_json::{Value, json};
 
 use super::{INVITED, Invitation, Plan};
 use crate::access::identity::{IdentityReader, RightsReader, RoleChange};
-use crate::access::ownership::{confined_settings, is_owner};
+use crate::access::ownership::confined_settings;
 use crate::error::AppError;
-use crate::state::holders::referenced_roles;
+use crate::reused_names::{Attachment, attachments};
 
 /// A project's share of the users of an auth method.
 const PROJECT_INVITEES_MAX: usize = 200;
@@ -203,25 +203,19 @@ impl Invitation<'_> {
         roles: &[RoleName],
         plan: &Plan,
     ) -> Result<bool, AppError> {
-        for id in identity.groups.iter().filter(|id| **id != plan.group.new.id) {
-            if identities::contains(reader.rows, IdentityKind::Group, *id)? {
-                return Ok(false);
-            }
-        }
         let now = self.logins.replica.now(reader.view)?;
-        Ok(referenced_roles(identity, now).iter().all(|role| roles.contains(role))
-            && identity.policies.as_slice().is_empty()
-            && identity.metadata.iter().next().is_none()
-            && identity.factors.is_none()
-            && identity.aliases.len() <= 1
-            && !identity.is_disabled
-            && !self
-                .logins
-                .settings
-                .grants
-                .projects(&self.logins.replica.view())?
-                .iter()
-                .any(|project| is_owner(project, identity)))
+        let projects = reader.grants.projects(&self.logins.replica.view())?;
+        Ok(attachments(reader.rows, identity, &projects, now)?.iter().all(|attachment| match attachment {
+            Attachment::Group(group) => group.id == plan.group.new.id,
+            Attachment::Role(role) => roles.contains(role),
+            Attachment::Ownership(_)
+            | Attachment::Policy(_)
+            | Attachment::Credential(_)
+            | Attachment::LinkedLogin
+            | Attachment::Metadata
+            | Attachment::SecondFactor
+            | Attachment::Disabled => false,
+        }))
     }
 
     fn notices(
