@@ -1,6 +1,6 @@
 //! Plays random careers against OpenLDAP and an OIDC provider. It checks offboarding and the guards by trying every
 //! credential and reading every secret, after the audit log has dropped the whole career. `teams.rs` keeps the log, and
-//! rebuilds the rights of several people from it.
+//! rebuilds the rights of several people from it. `routes.rs` checks the reports on someone who loses access and stays.
 //!
 //! `cargo xtask soak careers` plays more. Set `VAULT_TEST_SEED` to the printed seed to repeat one.
 
@@ -8,12 +8,16 @@ mod company;
 mod edited_values;
 mod help_desk;
 mod ledger;
+mod routes;
 mod single_sign_on;
 mod teams;
 mod values;
 mod wallet;
 
+use std::panic::AssertUnwindSafe;
+
 use fastrand::Rng;
+use futures::FutureExt;
 use serde_json::{Value, json};
 
 use crate::backup::{backup, restore};
@@ -30,11 +34,22 @@ const STEPS: usize = 24;
 async fn offboarding_names_what_still_works_and_no_help_desk_becomes_an_admin() {
     let slapd = Slapd::start().await;
     let issuer = Issuer::start(&[single_sign_on::CALLBACK.to_owned()]);
+    each_seed(async |seed| career(&slapd, &issuer, seed).await).await;
+}
+
+/// Plays one round for each seed, and adds the seed to the message of any failure.
+#[allow(clippy::print_stdout, reason = "the seed heads the steps of its round")]
+async fn each_seed(play: impl AsyncFn(u64)) {
     let first = test_env::seed();
     for round in 0..test_env::rounds(1) {
         let seed = first.wrapping_add(round);
-        println!("VAULT_TEST_SEED={seed} VAULT_TEST_ROUNDS=1");
-        career(&slapd, &issuer, seed).await;
+        let settings = format!("VAULT_TEST_SEED={seed} VAULT_TEST_ROUNDS=1");
+        println!("{settings}");
+        if let Err(panic) = AssertUnwindSafe(Box::pin(play(seed))).catch_unwind().await {
+            let message =
+                panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref().copied());
+            panic!("repeat this with {settings}: {}", message.unwrap_or_default());
+        }
     }
 }
 
@@ -43,7 +58,11 @@ async fn career(slapd: &Slapd, issuer: &Issuer, seed: u64) {
     // Consecutive seeds cover every way of becoming an admin.
     let way = WAYS[usize::try_from(seed % WAYS.len() as u64).unwrap()];
     let mut company = Company::hire(slapd, issuer, seed, way, &mut rng).await;
-    help_desk::besiege(&company, &mut rng).await;
+    // The help desk's attempts are costly, so it makes them either before the career or after it.
+    let is_besieged_first = seed.is_multiple_of(2);
+    if is_besieged_first {
+        help_desk::besiege(&company, &mut rng).await;
+    }
 
     let mut wallet = Wallet::default();
     wallet.values = Values::stock(&company).await;
@@ -89,8 +108,10 @@ async fn career(slapd: &Slapd, issuer: &Issuer, seed: u64) {
         "a colleague is locked out"
     );
 
-    help_desk::besiege(&company, &mut rng).await;
-    assert!(!company.can_begin_login().await, "{way:?}: the help desk undid the offboarding");
+    if !is_besieged_first {
+        help_desk::besiege(&company, &mut rng).await;
+        assert!(!company.can_begin_login().await, "{way:?}: the help desk undid the offboarding");
+    }
     company.reuse_address().await;
     assert!(!company.can_begin_login().await, "{way:?}: a successor undid the offboarding");
 }

@@ -441,7 +441,7 @@ pub(super) const SOAKS: &[Soak] = &[
     },
     Soak {
         name: "careers",
-        description: "after 100 random careers, offboarding names every value and credential that still works, no help desk becomes an admin, and the audit log tells what each token can do",
+        description: "after 100 random careers, offboarding names every value and credential that still works, each access report lists every route that still works, no help desk becomes an admin, and the audit log tells what each token can do",
         needs: NEEDS,
         step: TESTS.with_env(&[("VAULT_TEST_ROUNDS", "100")]),
         args: &["--package", END_TO_END_TESTS, "careers::"],

@@ -49,7 +49,6 @@ pub(super) struct Company<'a> {
     pub vault: Vault,
     pub slapd: &'a Slapd,
     pub issuer: &'a Issuer,
-    pub seed: u64,
     way: Way,
     /// Their current name in the directory.
     pub name: String,
@@ -78,7 +77,6 @@ impl<'a> Company<'a> {
             vault,
             slapd,
             issuer,
-            seed,
             way,
             name,
             team,

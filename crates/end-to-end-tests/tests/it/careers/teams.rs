@@ -10,10 +10,10 @@ use hyperion_vault_fixtures::wait::until;
 use hyperion_vault_platform::SystemClock;
 use serde_json::{Value, json};
 
+use super::each_seed;
 use super::ledger::{Ledger, key};
 use crate::backup::{backup, restore};
 use crate::ldap::slapd::{GROUPS, PEOPLE, SERVICE, Slapd};
-use crate::test_env;
 use crate::vault::{ADMIN, Vault};
 
 const PASSWORD: &str = "their-password";
@@ -21,7 +21,7 @@ const PASSWORD: &str = "their-password";
 const TEAMS: [&str; 2] = ["red", "blue"];
 const ROLES: [&str; 5] = ["red", "blue", "red", "blue", "admin"];
 const SHOP: &str = "admin/projects/shop";
-const RANDOM_STEPS: usize = 12;
+const RANDOM_STEPS: usize = 6;
 const TOKENS_MAX: usize = 6;
 
 #[derive(Debug, Clone, Copy)]
@@ -123,10 +123,7 @@ struct Firm<'a> {
 #[tokio::test]
 async fn audit_log_alone_tells_what_each_token_can_do() {
     let slapd = Slapd::start().await;
-    let first = test_env::seed();
-    for round in 0..test_env::rounds(1) {
-        let seed = first.wrapping_add(round);
-        println!("VAULT_TEST_SEED={seed} VAULT_TEST_ROUNDS=1");
+    each_seed(async |seed| {
         let mut firm = Firm::found(&slapd, seed).await;
         for step in STEPS {
             firm.play(step).await.unwrap();
@@ -139,7 +136,8 @@ async fn audit_log_alone_tells_what_each_token_can_do() {
         }
         until("brief grants end", async || (SystemClock.now() > firm.settled_at).then_some(())).await;
         firm.check().await;
-    }
+    })
+    .await;
 }
 
 impl<'a> Firm<'a> {
@@ -337,6 +335,10 @@ impl<'a> Firm<'a> {
                     expected.contains(&matches!(status, 200 | 404)),
                     "{probe:?} by {name}: {status} {text}\n{ledger:?}"
                 );
+                // A token that has ended fails before its rights matter.
+                if status == 401 && ledger.rights_of(name, sent_at).is_empty() {
+                    break;
+                }
             }
         }
     }

@@ -98,11 +98,7 @@ impl Values {
                 let keys = item.map(|item| item["keys"].as_array().unwrap());
                 let is_named = keys.is_some_and(|keys| keys.is_empty() || keys.contains(&json!(key)));
                 let is_known = self.known.contains(value.as_str().unwrap());
-                let seed = company.seed;
-                assert!(
-                    is_named || !is_known,
-                    "seed {seed}: they know {value} in {name}, which is not in {report:#}"
-                );
+                assert!(is_named || !is_known, "they know {value} in {name}, which is not in {report:#}");
             }
         }
         assert!(listed(BUSY).is_none(), "they never read {BUSY}: {report:#}");

@@ -122,11 +122,7 @@ impl Wallet {
         let items = report["exposure"]["items"].as_array().unwrap();
         for credential in &self.theirs {
             if let Some(id) = credential.id_if_working(company).await {
-                let seed = company.seed;
-                assert!(
-                    items.iter().any(|item| item["id"] == id),
-                    "seed {seed}: {id} works, but is not in {report:#}"
-                );
+                assert!(items.iter().any(|item| item["id"] == id), "{id} works, but is not in {report:#}");
             }
         }
         // Only a name that they have used too may be in doubt, and a clean-up must leave it alone.

@@ -1,0 +1,123 @@
+//! Tries to get the secret with the person's logins, and with what they have created.
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::office::{COMMON, Office, PASSWORD, PROD, text};
+use crate::authenticator::code;
+
+pub(super) const AUDIENCE: &str = "https://vault.example.com";
+const CI_ISSUER: &str = "https://issuer.example.com";
+
+pub(super) struct Credential {
+    /// A report lists it if it has one of these.
+    pub names: Vec<String>,
+    pub kind: Kind,
+}
+
+pub(super) enum Kind {
+    Token(String),
+    CiLogin { role: String },
+    Invitation { user: String, code: String },
+    Share(String),
+    WrappedResponse(String),
+}
+
+/// What the person can do with their own logins and tokens.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct OwnAccess {
+    pub reads: bool,
+    pub can_grant: bool,
+}
+
+impl Credential {
+    pub(super) fn named(name: &str, kind: Kind) -> Credential {
+        Credential { names: vec![name.to_owned()], kind }
+    }
+}
+
+impl Office<'_> {
+    /// Tries their tokens first, because a login can change what those can do.
+    pub(super) async fn try_own(&mut self) -> OwnAccess {
+        let mut access = OwnAccess::default();
+        for token in self.tokens.iter().rev() {
+            access.reads = access.reads || self.reads(token).await;
+        }
+        let [user, directory] = self.logins();
+        for login in [directory, user] {
+            let Some(token) = self.log_in(&login).await else { continue };
+            access.reads = access.reads || self.reads(&token).await;
+            access.can_grant = access.can_grant || self.can_grant(&token).await;
+            if access.reads {
+                break;
+            }
+        }
+        access
+    }
+
+    /// Uses up a credential that works only once.
+    pub(super) async fn gets_secret(&self, credential: &Credential) -> bool {
+        let token = match &credential.kind {
+            Kind::Token(token) => Some(token.clone()),
+            Kind::CiLogin { role } => self.run_job(role).await,
+            Kind::Invitation { user, code } => self.accept(user, code).await,
+            Kind::Share(code) => return self.discloses("", "POST shares/open", json!({"code": code})).await,
+            Kind::WrappedResponse(token) => {
+                return self.discloses(token, "POST sys/wrapping/unwrap", json!({})).await;
+            }
+        };
+        let Some(token) = token else { return false };
+        self.reads(&token).await
+    }
+
+    pub(super) async fn reads(&self, token: &str) -> bool {
+        self.discloses(token, &format!("GET secrets/{}", self.target), Value::Null).await
+    }
+
+    /// Whether the token manages a project whose owners can give access to the target.
+    pub(super) async fn can_grant(&self, token: &str) -> bool {
+        let receiver = (self.target == COMMON && self.is_shared).then_some(PROD);
+        for project in [self.target].into_iter().chain(receiver) {
+            if self
+                .call(token, &format!("GET {}/temporary-access", project.path()), Value::Null)
+                .await
+                .is_ok()
+            {
+                return true;
+            }
+        }
+        false
+    }
+
+    async fn discloses(&self, token: &str, line: &str, body: Value) -> bool {
+        let response = self.call(token, line, body).await;
+        response.is_ok_and(|response| response.to_string().contains(&self.target.value()))
+    }
+
+    pub(super) async fn run_job(&self, role: &str) -> Option<String> {
+        let body = json!({"role": role, "jwt": self.ci_issuer.github_token(CI_ISSUER, AUDIENCE)});
+        let login = self.call("", "POST auth/github/login", body).await.ok()?;
+        Some(text(&login["auth"]["client_token"]))
+    }
+
+    /// Chooses a password, enrolls a second factor and returns a token.
+    async fn accept(&self, user: &str, link: &str) -> Option<String> {
+        let form = self.vault.request(Method::POST, "/ui/invitation").header("sec-fetch-site", "same-origin");
+        let form = form.header("content-type", "application/x-www-form-urlencoded");
+        let form = form.body(format!("code={link}&password={PASSWORD}&repeated={PASSWORD}"));
+        let status = form.send().await.unwrap().status();
+        if status == 404 {
+            return None;
+        }
+        assert_eq!(status, 200, "accepting an invitation");
+        let login =
+            self.call("", &format!("POST auth/userpass/login/{user}"), json!({"password": PASSWORD})).await;
+        let challenge = &login.unwrap()["auth"]["mfa_requirement"];
+        let method = text(&challenge["mfa_constraints"]["invited-users"]["any"][0]["id"]);
+        let mut answer = json!({"mfa_request_id": challenge["mfa_request_id"], "mfa_method_id": method});
+        let key = self.call("", "POST identity/mfa/method/totp/self-enroll", answer.clone()).await.unwrap();
+        answer["mfa_payload"] = json!({method: [code(&text(&key["data"]["url"]), 0)]});
+        let login = self.call("", "POST sys/mfa/validate", answer).await.unwrap();
+        Some(text(&login["auth"]["client_token"]))
+    }
+}
