@@ -286,16 +286,18 @@ async fn apply(
             update(ui, secret, SecretChange::parse(value, None, None, None, expected)?, call).await?;
         }
         Write::Keys(keys, sources, renames) => {
-            // Offboarding must know that a value that someone has seen may be back.
-            let action =
-                if secret.past.is_empty() { AuditAction::SecretPatch } else { AuditAction::SecretRollBack };
-            audit(action, secret, call);
+            audit(AuditAction::SecretPatch, secret, call);
             let change = SecretChange::parse(None, None, None, None, expected)?
                 .with_keys(keys)
                 .with_expiry(moved_dates(ui, secret, &renames)?);
             let change = if user.may(Operation::Update, name) { change } else { change.into_patch() };
-            update(ui, secret, change, call).await?;
-            // Offboarding follows the copied values by these records.
+            let version = update(ui, secret, change, call).await?;
+            // Offboarding follows the restored and the copied values by these records, and typed ones by the patch's.
+            if !secret.past.is_empty() {
+                end_record(call).await?;
+                audit(AuditAction::SecretRollBack, secret, call);
+                call.audit.version(version);
+            }
             for side in sources {
                 let source = stored.get(&place.on(side))?;
                 end_record(call).await?;
@@ -308,14 +310,15 @@ async fn apply(
     Ok(())
 }
 
+/// Returns the new version.
 async fn update(
     ui: &WebUi,
     secret: &StoredSecret<'_>,
     change: SecretChange,
     call: &mut Call,
-) -> Result<(), AppError> {
+) -> Result<u64, AppError> {
     let permit = secret.user.principal.authorize_all(&change.operations(), &secret.name)?;
-    ui.secrets.update(permit, change, &mut call.audit).await.map(drop)
+    Ok(ui.secrets.update(permit, change, &mut call.audit).await?.current.get())
 }
 
 fn audit(action: AuditAction, secret: &StoredSecret<'_>, call: &mut Call) {
