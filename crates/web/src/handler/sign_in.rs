@@ -11,7 +11,6 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_pipeline::{Call, PresentedToken, RequestError};
 use zeroize::Zeroizing;
 
-use super::admin::auth_entry::USERPASS;
 use super::second_factor;
 use super::single_sign_on::CALLBACK;
 use crate::failure::{HandlerError, HandlerResult, sentence};
@@ -163,26 +162,22 @@ impl WebUi {
     }
 
     /// Builds the sign-in page with the currently enabled auth methods.
-    ///
-    /// What it preselects follows from the methods that it lists anyway, so it tells a stranger nothing about their users.
     pub(crate) fn sign_in(&self, host: &str, next: &str, problem: Option<SignInProblem>) -> SignIn {
         // The lookups fail until the node has state, in which case neither method is offered.
         let methods = self.logins.password_methods().unwrap_or_default();
-        let password_methods = Vec::from_iter(methods.iter().map(|found| found.name().to_string()));
-        // The setup enables userpass for the first admin, so any other method was added for the team.
-        let method = password_methods.iter().find(|name| *name != USERPASS).cloned().unwrap_or_default();
+        let usual = self.logins.usual_password_method().unwrap_or_default();
         SignIn {
             vault: host.to_owned(),
             has_single_sign_on: self
                 .logins
                 .for_single_sign_on(host, CALLBACK)
                 .is_ok_and(|found| found.is_some()),
-            with: match password_methods.is_empty() || matches!(problem, Some(SignInProblem::Token(_))) {
+            with: match usual.is_none() || matches!(problem, Some(SignInProblem::Token(_))) {
                 true => SignInWith::Token,
                 false => SignInWith::Password,
             },
-            password_methods,
-            method,
+            password_methods: methods.iter().map(|found| found.name().to_string()).collect(),
+            method: usual.map(|found| found.name().to_string()).unwrap_or_default(),
             username: String::new(),
             problem,
             session_max: SESSION_MAX,

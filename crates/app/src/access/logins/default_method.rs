@@ -1,7 +1,10 @@
 //! Selects the auth method for users who sign in without specifying one.
 
+use std::cmp::Reverse;
+
 use hyperion_vault_auth::Purpose;
 use hyperion_vault_core::auth::SettingKind;
+use hyperion_vault_core::state::table::cluster_settings;
 
 use super::host::MountHost;
 use super::{Logins, MountedAuthMethod};
@@ -11,6 +14,8 @@ use crate::error::AppError;
 const PASSWORDS_MOUNT: &str = "userpass";
 /// The preferred mount for single sign-on.
 const SIGN_ON_MOUNT: &str = "oidc";
+/// Anyone can ask for the sign-in page, so it counts only this many users of a mount.
+const COUNTED_USERS_MAX: usize = 16;
 
 /// An OIDC mount whose default role supports single sign-on.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,6 +37,23 @@ impl Logins {
             .password_methods()?
             .into_iter()
             .find(|mounted| name.is_empty() || mounted.name().as_str() == name))
+    }
+
+    /// Returns the mount for passwords that most people are likely to use: a directory, or else the one with the most
+    /// users. Returns `None` if nobody has a password.
+    pub fn usual_password_method(&self) -> Result<Option<MountedAuthMethod>, AppError> {
+        let view = self.settings.replica.view();
+        let mut in_use = Vec::new();
+        for mounted in self.password_methods()? {
+            let users = if self.declaration(mounted.method()).has(Purpose::Setting(SettingKind::User)) {
+                cluster_settings::page(&*view, mounted.name(), SettingKind::User, None, COUNTED_USERS_MAX)?
+                    .len()
+            } else {
+                usize::MAX
+            };
+            in_use.extend((users > 0).then_some((users, mounted)));
+        }
+        Ok(in_use.into_iter().min_by_key(|(users, _)| Reverse(*users)).map(|(_, mounted)| mounted))
     }
 
     /// Returns the mount to which new users are added.

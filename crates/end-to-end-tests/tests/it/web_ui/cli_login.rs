@@ -86,4 +86,11 @@ async fn logs_in_with_every_sign_in() {
     expect_code(&login.answer(&mut browser, "Cancel", "You are not logged in"), 1, "cancelled");
     expect_code(&cli(&["whoami"]), 0, "bob");
     expect_code(&cli(&["login", "--method", "browser", "--role", "a"]), 2, "choose the login in the browser");
+
+    // A one-time link works although the page opens on a password.
+    let share = vault.expect(Method::POST, "/v1/shares", json!({"value": ADMIN}), 201).await;
+    browser.open(&format!("{base}/ui/sign-in#{}", share["code"].as_str().unwrap()));
+    browser.wait_for("document.querySelector('[name=with][value=token]').checked");
+    browser.eval("document.querySelector('form button').click()");
+    browser.wait_for("location.pathname === '/ui/secrets/'");
 }

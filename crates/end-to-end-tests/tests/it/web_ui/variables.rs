@@ -63,6 +63,8 @@ async fn developer_overrides_an_inherited_value_and_undoes_that() {
     assert_eq!(stored(&vault, "dev").await["data"]["NEW"], "1");
 
     bob.open("/ui/secrets/?home").await.shows(EDITOR);
+    bob.open("/ui/secret/shop/dev").await.shows("A download leaves out the layers (shop/base).");
+    bob.open("/ui/secret/shop/base").await.lacks("A download leaves out");
     assert_eq!(bob.open("/ui/edit/shop/dev").await.path, DEV);
     bob.press("open=0::REGION", &[]).await.shows("eu-west").lacks("pg://");
     bob.press("review", &[]).await.shows("no changes to save");
@@ -86,7 +88,7 @@ async fn developer_overrides_an_inherited_value_and_undoes_that() {
 
 #[tokio::test]
 async fn values_are_copied_and_changes_undone_in_the_editor() {
-    let Team { vault, mut admin, mut ada, mut bob } = start().await;
+    let Team { vault, mut admin, ada, mut bob } = start().await;
     let last = |action: &str| {
         let record = records(&vault).into_iter().rfind(|record| record["action"] == action).unwrap();
         json!([record["name"], record["version"]])
@@ -130,6 +132,8 @@ async fn values_are_copied_and_changes_undone_in_the_editor() {
     let restored = json!({"HOST": "dev-host", "PORT": 1, "PING": "${HOST}:${PORT}"});
     assert_eq!(stored(&vault, "dev").await["data"], restored);
     assert_eq!(last("secret.roll_back"), json!(["shop/dev", 3]));
+    // The same save may hold typed values, which offboarding learns of from the patch.
+    assert_eq!(last("secret.patch"), json!(["shop/dev", 3]));
     bob.api.expect(&format!("POST {DEV} draft=0::NEW,restore-9,,&save="), 400).await;
     store(&vault, "base", json!({"REGION": "us-east"})).await;
     bob.open(&format!("{EDITOR}&left=shop/base")).await.press("history=open", &[]).await;
@@ -143,7 +147,23 @@ async fn values_are_copied_and_changes_undone_in_the_editor() {
     let widen = ["role", "set", "shop-prod-read", "--allow", "read:*"];
     assert!(command(&vault, &widen).output().unwrap().status.success());
     admin.open(PEOPLE).await.shows("shop: writes dev<").shows(">shop-prod-read<");
-    ada.open("/ui/sign-in").await.shows("value=\"password\" checked");
+}
+
+#[tokio::test]
+async fn sign_in_opens_on_the_method_with_the_most_users() {
+    let vault = Vault::start(&[]);
+    let mut admin = Tab::admin(&vault).await;
+    for mount in ["userpass", "staff"] {
+        admin.api.json(&format!(r#"POST /v1/sys/auth/{mount} {{"type":"userpass"}}"#)).await;
+    }
+    admin.open("/ui/sign-in").await.shows("value=\"token\" checked");
+    for (user, usual) in
+        [("userpass/users/root", "userpass"), ("staff/users/ada", "userpass"), ("staff/users/bob", "staff")]
+    {
+        admin.api.json(&format!("POST /v1/auth/{user} {PASSWORD}")).await;
+        let page = admin.open("/ui/sign-in").await;
+        page.shows("value=\"password\" checked").shows(&format!("value=\"{usual}\" selected"));
+    }
 }
 
 #[tokio::test]
