@@ -99,6 +99,9 @@ pub(crate) async fn update(secrets: &Secrets, mounts: &SecretMounts, call: &mut 
     let expected = if_match::parse(&call.headers)?;
     let body: ChangeSecretBody = call.json().await?;
     let principal = call.principal()?;
+    if !sources.is_empty() && body.data.is_none() {
+        return Err(AppError::Invalid("`source` needs the `data` that was copied from it".to_owned()).into());
+    }
     let change = request::parse_change(body, &name, &principal, expected, is_applied)?
         .by_reader(call.is_read_address_allowed() && principal.may(Operation::Read, &name));
     let permit = principal.authorize_all(&change.operations(), &name)?;

@@ -136,7 +136,7 @@ impl Client {
         at.request(ApiRequest::keyed(Method::PUT, at.secret()?).with(body)).await
     }
 
-    /// `PUT /v1/secrets/{name}?source=`: replaces the value with one that has parts of the `sources`, so that offboarding
+    /// `PUT /v1/secrets/{name}?source=`: replaces a map with one that has values of the `sources`, so that offboarding
     /// follows them. An older server updates the secret without those records.
     pub async fn update_material_from(
         &self,

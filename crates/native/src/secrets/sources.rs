@@ -47,6 +47,7 @@ impl Sources {
             call.audit.begin_next(AuditAction::SecretCopy);
             call.audit.set_secrets_in([(mount, name), (&principal.mount, written)]);
             call.audit.set_key_copy();
+            call.audit.detail("source named by the client");
         }
         Ok(())
     }

@@ -89,6 +89,23 @@ async fn a_destroyed_version_puts_its_source_and_its_copies_in_doubt() {
 }
 
 #[tokio::test]
+async fn an_update_that_names_its_source_is_followed() {
+    let office = Office::open().await;
+    office.write("source", KNOWN, "original").await;
+    office.show_ada("source").await;
+    for (name, body, status) in [
+        ("copy", json!({"data": {"a": KNOWN}}), 200),
+        // Someone who may only label a secret must not be able to claim a copy into it.
+        ("labelled", json!({"custom_metadata": {"team": "shop"}}), 400),
+    ] {
+        office.write(name, "unrelated", "first").await;
+        office.vault.expect(Method::PUT, &format!("/v1/secrets/{name}?source=source"), body, status).await;
+    }
+
+    assert_eq!(office.offboard(["copy", "labelled"]).await, [Some("current".to_owned()), None]);
+}
+
+#[tokio::test]
 async fn another_secret_at_the_path_of_a_copy_does_not_clear_its_source() {
     let office = Office::open().await;
     office.show_edited_copy("recreated").await;
