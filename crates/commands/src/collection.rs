@@ -158,15 +158,27 @@ impl Collection {
             // Preserve the JSON types of non-string values.
             return read_map(json.expose()).with_context(|| secret.name.clone());
         }
-        let mut entries = Entries::default();
-        for item in self.items()? {
-            let inserted = match decode_utf8(&item.bytes) {
-                Some(text) => entries.insert(&item.key, text),
-                None => entries.insert_bytes(&item.key, &item.bytes),
-            };
-            inserted.with_context(|| format!("{}: {}", item.source, item.key))?;
-        }
-        Ok(entries)
+        entries_of(self.items()?)
+    }
+
+    /// Returns the values of each secret, under keys that give the variables that `run` sets.
+    pub(crate) fn layers(&self) -> anyhow::Result<Vec<(String, Entries)>> {
+        let layer = |secret: &SecretMaterial| {
+            if let Material::Map(json) = &secret.material {
+                return Ok(read_map(json.expose())?);
+            }
+            let mut items = secret_items(secret, None, self.keep_case.contains(&secret.name))?;
+            for item in &mut items {
+                if let Naming::Secret(name) = &item.variable
+                    && let Ok(variable) = Variables::default().for_secret(name)
+                {
+                    item.key = variable;
+                }
+            }
+            entries_of(items)
+        };
+        let layers = self.secrets.iter();
+        layers.map(|it| Ok((it.name.clone(), layer(it).with_context(|| it.name.clone())?))).collect()
     }
 
     fn items(&self) -> anyhow::Result<Vec<Item>> {
@@ -232,6 +244,18 @@ fn secret_items(secret: &SecretMaterial, folder: Option<&str>, keep_case: bool) 
         Item { source, key, variable, bytes }
     });
     Ok(items.collect())
+}
+
+fn entries_of(items: Vec<Item>) -> anyhow::Result<Entries> {
+    let mut entries = Entries::default();
+    for item in items {
+        let inserted = match decode_utf8(&item.bytes) {
+            Some(text) => entries.insert(&item.key, text),
+            None => entries.insert_bytes(&item.key, &item.bytes),
+        };
+        inserted.with_context(|| format!("{}: {}", item.source, item.key))?;
+    }
+    Ok(entries)
 }
 
 fn decode_utf8(bytes: &[u8]) -> Option<Zeroizing<String>> {

@@ -82,7 +82,7 @@ impl Stored {
         self.replace_from(client, entries, &[]).await
     }
 
-    /// Like [`Stored::replace`], for entries with values that were copied from the maps `sources`.
+    /// Like [`Stored::replace`], for entries with values that were copied from the secrets `sources`.
     pub(super) async fn replace_from(
         &self,
         client: &Client,

@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{bail, ensure};
 use clap::{ArgGroup, Args};
 use hyperion_vault_api::client::Client;
+use hyperion_vault_api::secrets::Kind;
 use hyperion_vault_formats::keys::{Definition, Stack, key_of};
 use hyperion_vault_formats::{Entries, Variables};
 
-use super::impact::read_layers;
+use super::impact::{layers_in, read_layers, read_snapshot};
 use super::import::{self, Exported, Report, Row};
 use super::write::{Outcome, WriteOptions, precedence_warnings, read_stored};
 use super::{audience, check_name};
@@ -54,7 +55,7 @@ struct Plan {
     /// The target as it was read.
     stored: Stored,
     after: Entries,
-    /// The maps that supply the values to write.
+    /// The secrets that supply the values to write.
     sources: BTreeSet<String>,
     rows: Vec<Row>,
     warnings: Vec<String>,
@@ -108,7 +109,8 @@ impl Plan {
     ) -> anyhow::Result<Plan> {
         let from = source.editable_map()?;
         let to = target.editable_map()?;
-        let source_layers = read_layers(client, source).await?;
+        let snapshot = read_snapshot(client, source).await?;
+        let source_layers = layers_in(&snapshot)?;
         let stored = read_stored(client, &to).await?;
         let mut inherited = read_layers(client, target).await?;
         inherited.retain(|(name, _)| *name != to);
@@ -132,7 +134,10 @@ impl Plan {
             if text_of(&after, name) == text_of(&stored.entries, name) {
                 continue;
             }
-            ensure!(!layer.ends_with('/'), "{name} is in the folder {layer}; copy it with `secret cp`");
+            let mut secrets = snapshot.collections().iter().flat_map(|collection| &collection.secrets);
+            if secrets.any(|secret| secret.name == *layer && secret.kind == Kind::Automatic) {
+                warnings.push(format!("{layer} is rotated, and the copy of {name} will not follow it"));
+            }
             copied.insert_copy(name, entry)?;
             sources.insert((*layer).to_owned());
             warnings.extend(precedence_warnings(target, name)?);

@@ -15,7 +15,7 @@ use crate::http_status::{DENIED, INVALID, NOT_FOUND};
 use crate::output::{printable, report_error};
 use crate::project::Project;
 use crate::project::environment::list_names;
-use crate::sources::{Naming, Sources};
+use crate::sources::{Naming, Snapshot, Sources};
 
 /// A change to the map `map` of a project.
 pub(super) struct Impact<'a> {
@@ -140,14 +140,25 @@ impl Impact<'_> {
     }
 }
 
-/// Returns the stored layers of the chosen environment, which is the last of them.
+/// Returns the stored layers of the chosen environment, which is the last of them. Each secret of a folder is a layer.
 pub(super) async fn read_layers(
     client: &Client,
     project: &Project,
 ) -> anyhow::Result<Vec<(String, Entries)>> {
+    layers_in(&read_snapshot(client, project).await?)
+}
+
+pub(super) async fn read_snapshot(client: &Client, project: &Project) -> anyhow::Result<Snapshot> {
     let sources = Sources::shared(&project.layers_of(project.environment.as_deref()))?;
-    let snapshot = sources.read(client.clone(), Naming::Variables).await.map_err(ReadError::hinted)?;
-    snapshot.collections().iter().map(|layer| Ok((layer.name().to_owned(), layer.entries()?))).collect()
+    sources.read(client.clone(), Naming::Variables).await.map_err(ReadError::hinted)
+}
+
+pub(super) fn layers_in(snapshot: &Snapshot) -> anyhow::Result<Vec<(String, Entries)>> {
+    let mut layers = Vec::new();
+    for collection in snapshot.collections() {
+        layers.extend(collection.layers()?);
+    }
+    Ok(layers)
 }
 
 async fn read_with_personal(client: &Client, project: &Project) -> anyhow::Result<Vec<(String, Entries)>> {

@@ -64,6 +64,8 @@ fn printed_jobs_create_use_and_delete_their_previews() {
     run(&gitlab["script"][0], &gitlab["variables"], "opened", "deployed with the common value");
     assert_eq!(ada.ok("run --in shop -e preview -- /usr/bin/printenv KEY"), "the common value\n");
     ada.expect("project show shop", 0, "preview/pr-12");
+    let copied = admin.ok("env copy KEY --in shop --from preview/pr-12 --to preview --dry-run");
+    assert!(copied.contains("also reach what inherits shop/preview: its previews"), "{copied}");
     run(&github["run"], &github["env"], "closed", "deleted preview shop/preview/pr-12");
     ada.expect("env delete preview/fix-cart --in shop --yes", 0, "deleted preview");
     run(&gitlab["script"][0], &gitlab["variables"], "closed", "");
