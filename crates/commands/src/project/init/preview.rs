@@ -51,9 +51,15 @@ pub(super) fn files_table(rows: &[Row]) -> String {
     let mut listed = BTreeMap::new();
     let cells = groups.iter().map(|(row, names)| {
         let first = *listed.entry(BTreeSet::from_iter(names)).or_insert(*row);
+        // A file that several environments build on may give each of them other variables.
+        let has_one_list = groups.iter().all(|(other, list)| {
+            other.file != first.file || BTreeSet::from_iter(list) == BTreeSet::from_iter(names)
+        });
         let variables = match &first.file {
             _ if names.is_empty() => "none".to_owned(),
-            Some(file) if names.len() > 2 && !std::ptr::eq(first, *row) => format!("same names as {file}"),
+            Some(file) if names.len() > 2 && !std::ptr::eq(first, *row) && has_one_list => {
+                format!("same names as {file}")
+            }
             _ => names.join(", "),
         };
         [row.label(), or_dash(row.file.as_ref()), variables]

@@ -132,6 +132,15 @@ fn init_is_brief_for_ten_variables() {
     {
         assert!(shown.contains(fact), "{fact}: {shown}");
     }
+
+    // Dev gets more from .env than the others do, so the file's name would not say which variables they get.
+    let vault = start();
+    let cli = Cli::admin(&vault);
+    for (name, text) in [("", "A=1\nB=1\nC=1\nD=1"), (".dev", "E=1"), (".prod", "D=2"), (".staging", "D=3")] {
+        cli.save(&format!(".env{name}"), text);
+    }
+    let shown = cli.ok("init --name other --shared --dry-run");
+    assert!(shown.contains("staging      .env          A, B, C\n"), "{shown}");
 }
 
 #[test]
