@@ -192,7 +192,7 @@ impl Job<'_> {
       contents: read
       id-token: write
     steps:
-      - uses: actions/checkout@v4{checkout}
+      - uses: actions/checkout@v4
       - env:
           VAULT_ADDR: "{url}"{variables}
         run: |
@@ -206,7 +206,6 @@ impl Job<'_> {
 "#,
             name = task.name,
             keys = indented(&task.trigger.keys, 4),
-            checkout = indented(task.trigger.checkout, 8),
             runner = if self.is_arm { "ubuntu-24.04-arm" } else { "ubuntu-latest" },
             variables = indented(&(variables + &task.variables), 10),
             install = indented(&self.install, 10),

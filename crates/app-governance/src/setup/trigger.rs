@@ -32,8 +32,6 @@ pub(super) struct Trigger {
     pub header: String,
     /// Keys of the job, each line after a line break.
     pub keys: String,
-    /// Keys of GitHub's checkout step, in the same form.
-    pub checkout: &'static str,
 }
 
 impl Trigger {
@@ -55,11 +53,11 @@ fn at_github(jobs: Jobs<'_>) -> Trigger {
         instructions: format!("Add this job to {place}.{GITHUB_NEEDS}"),
         header: String::new(),
         keys: format!("\nif: {condition}"),
-        checkout: "",
     }
 }
 
-/// The filter on the branch is not enough, because a fork can have a branch of that name.
+/// The filter on the branch is not enough, because a fork's branch or a tag can have that name. So the job checks out
+/// only the default branch's own commit, and runs only if that is the tested one.
 fn after_workflow(branch: &str, file: &str) -> Trigger {
     Trigger {
         instructions: format!(
@@ -76,10 +74,9 @@ if: >-
   github.event.workflow_run.conclusion == 'success' &&
   github.event.workflow_run.event == 'push' &&
   github.event.workflow_run.head_repository.full_name == github.repository &&
-  github.event.workflow_run.head_branch == '{branch}'"
+  github.event.workflow_run.head_branch == '{branch}' &&
+  github.event.workflow_run.head_sha == github.sha"
         ),
-        // The default is the branch's latest commit, which may not have been tested.
-        checkout: "\nwith:\n  ref: ${{ github.event.workflow_run.head_sha }}",
     }
 }
 
@@ -99,7 +96,6 @@ fn at_gitlab(jobs: Jobs<'_>) -> Trigger {
         instructions: format!("{GITLAB_STAGES}{note}"),
         header: header.to_owned(),
         keys: format!("\nstage: deploy\nrules:\n  - if: {condition}"),
-        checkout: "",
     }
 }
 

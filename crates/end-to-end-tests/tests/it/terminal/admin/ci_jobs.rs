@@ -172,9 +172,14 @@ fn a_projects_job_and_the_action_read_its_environment() {
         "event == 'push'",
         "head_repository.full_name == github.repository",
         "head_branch == 'main'",
+        "head_sha == github.sha",
     ];
     assert_eq!(job["if"], checks.map(|check| format!("github.event.workflow_run.{check}")).join(" && "));
-    assert_eq!(job["steps"][0]["with"]["ref"], "${{ github.event.workflow_run.head_sha }}");
+    assert_eq!(
+        job["steps"][0],
+        json!({"uses": "actions/checkout@v4"}),
+        "it must not check out the earlier run's code"
+    );
 }
 
 #[test]
