@@ -1,8 +1,12 @@
 //! The output of a child, for this process to filter and pass on.
 
 use std::io::{self, Read};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::os::streams::write_all;
+
+/// Whether keys have been passed on to a child since the last Enter.
+pub(crate) static IS_TYPING: AtomicBool = AtomicBool::new(false);
 
 /// One of this process's output streams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,6 +27,12 @@ impl Stream {
             Stream::Output => io::IsTerminal::is_terminal(&io::stdout()),
             Stream::Error => io::IsTerminal::is_terminal(&io::stderr()),
         }
+    }
+
+    /// Whether the child's output may be the echo of a line that the user is typing.
+    #[must_use]
+    pub fn may_echo(self) -> bool {
+        IS_TYPING.load(Ordering::SeqCst) && self.is_terminal()
     }
 }
 

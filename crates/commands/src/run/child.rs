@@ -12,13 +12,15 @@ use hyperion_vault_platform::process::{
 use tokio::process::Command;
 use tokio::time::sleep;
 
-use super::mask::{Mask, Relay};
-use super::{RunArgs, aws};
+use super::mask::{Mask, Relay, Relayed};
+use super::{RunArgs, aws, report_from_background};
 use crate::failure::SpawnError;
 use crate::remote::CREDENTIAL_VARIABLES;
 use crate::sources::{Value, has_leased_aws_keys};
 
 const WAIT_FAILED: &str = "failed to wait for the program";
+const LEFT_RUNNING: &str = "warning: the program left a process running whose output can no longer be masked, so its \
+    next write will fail; redirect that output to a file, or use --no-mask";
 
 pub(super) struct Child {
     program: Program,
@@ -117,6 +119,9 @@ impl Child {
             number = signals.next_terminating() => return Ok(Some(number)),
         };
         self.program.release_terminal();
+        if results.iter().flatten().any(|relayed| *relayed == Relayed::Part) {
+            report_from_background(LEFT_RUNNING);
+        }
         // A reader such as `head` has all that it wants.
         let mut errors = results.into_iter().filter_map(Result::err);
         match errors.find(|error| error.kind() != io::ErrorKind::BrokenPipe) {

@@ -11,7 +11,7 @@ use hyperion_vault_platform::process::Captured;
 use parking_lot::Mutex;
 use zeroize::Zeroizing;
 
-pub(super) use self::relay::Relay;
+pub(super) use self::relay::{Relay, Relayed};
 use super::report_from_background;
 use crate::sources::{Value, unmasked_note};
 

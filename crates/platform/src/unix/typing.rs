@@ -4,16 +4,19 @@ use std::fs::File;
 use std::io::{self, Write, stdin};
 use std::os::fd::AsFd;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::Duration;
 
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::select::{FdSet, select};
+use nix::sys::time::{TimeVal, TimeValLike};
 use parking_lot::Mutex;
 use rustix::io::Errno;
 use rustix::process::{Signal, kill_current_process_group};
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcsetattr};
 
 use super::streams::{from_background, is_foreground};
+use crate::captured::IS_TYPING;
 
 /// Interval between checks of whether a shell has moved this process to the foreground.
 const CHECK_INTERVAL_MS: u16 = 100;
@@ -81,12 +84,16 @@ impl Drop for Typing {
 /// Reads only under the lock and only what has arrived, so that it never takes input from the next program.
 fn forward(modes: &Mutex<Modes>, mut master: File) -> io::Result<()> {
     let input = stdin();
-    let is_ready = |timeout: PollTimeout| {
-        poll(&mut [PollFd::new(input.as_fd(), PollFlags::POLLIN)], timeout).is_ok_and(|count| count > 0)
+    // On macOS, `poll` does not support /dev/tty.
+    let is_ready = |timeout_ms: u16| {
+        let mut inputs = FdSet::new();
+        inputs.insert(input.as_fd());
+        let mut timeout = TimeVal::milliseconds(timeout_ms.into());
+        select(None, &mut inputs, None, None, &mut timeout).is_ok_and(|count| count > 0)
     };
     let mut keys = [0; 1_024];
     loop {
-        is_ready(CHECK_INTERVAL_MS.into());
+        is_ready(CHECK_INTERVAL_MS);
         let mut modes = modes.lock();
         if modes.has_ended {
             return Ok(());
@@ -94,14 +101,18 @@ fn forward(modes: &Mutex<Modes>, mut master: File) -> io::Result<()> {
         if !modes.claim() {
             drop(modes);
             thread::park_timeout(Duration::from_millis(CHECK_INTERVAL_MS.into()));
-        } else if is_ready(PollTimeout::ZERO) {
+        } else if is_ready(0) {
             let count = match rustix::io::read(&input, &mut keys) {
                 Ok(0) => return Ok(()),
                 Err(Errno::INTR | Errno::AGAIN) => 0,
                 read => read?,
             };
             drop(modes);
-            master.write_all(keys.split_at(count).0)?;
+            let keys = keys.split_at(count).0;
+            if let Some(last) = keys.last() {
+                IS_TYPING.store(!matches!(last, b'\r' | b'\n'), Ordering::SeqCst);
+            }
+            master.write_all(keys)?;
         }
     }
 }

@@ -25,7 +25,9 @@ pub fn stdin_has_data(timeout_ms: u16) -> io::Result<bool> {
 }
 
 pub(crate) fn write_all(stream: Stream, bytes: &[u8]) -> io::Result<()> {
-    // A console refuses anything but UTF-8. The standard library completes a character that two writes share.
+    // A console refuses anything but UTF-8, and refused bytes would stay in the buffer and block all later output.
+    let text = stream.is_terminal().then(|| String::from_utf8_lossy(bytes));
+    let bytes = text.as_deref().map_or(bytes, str::as_bytes);
     let write = |mut target: Box<dyn Write>| target.write_all(bytes).and_then(|()| target.flush());
     match stream {
         Stream::Output => write(Box::new(io::stdout())),

@@ -29,9 +29,16 @@ enum Event {
     ProgramEnded,
 }
 
+#[derive(PartialEq, Eq)]
+pub(in crate::run) enum Relayed {
+    All,
+    /// A process that the program left behind still has the stream open.
+    Part,
+}
+
 pub(in crate::run) struct Relay {
     events: SyncSender<Event>,
-    writer: JoinHandle<io::Result<()>>,
+    writer: JoinHandle<io::Result<Relayed>>,
 }
 
 impl Relay {
@@ -47,7 +54,7 @@ impl Relay {
     }
 
     /// Passes on the remaining output of a program that has ended. Returns why any output could not be written.
-    pub(in crate::run) async fn finish(self) -> io::Result<()> {
+    pub(in crate::run) async fn finish(self) -> io::Result<Relayed> {
         let finish = move || {
             // The writer may have stopped already.
             let _ = self.events.send(Event::ProgramEnded);
@@ -73,18 +80,20 @@ fn read(mut source: Box<dyn Read + Send>, events: &SyncSender<Event>) {
     let _ = events.send(Event::Closed);
 }
 
-fn write(events: &Receiver<Event>, destination: Stream, patterns: &SharedPatterns) -> io::Result<()> {
+fn write(events: &Receiver<Event>, destination: Stream, patterns: &SharedPatterns) -> io::Result<Relayed> {
     let is_terminal = destination.is_terminal();
     // After a hangup, the program must not block on a pseudo-terminal that nobody reads.
     let show = |output: Vec<u8>| {
         destination.write_all(&output).or_else(|error| if is_terminal { Ok(()) } else { Err(error) })
     };
+    let pause_of = |masker: &Masker| {
+        masker.withheld().and_then(|withheld| pause(withheld, is_terminal, destination.may_echo()))
+    };
     let mut masker = Masker::default();
     let mut wait_left: Option<Duration> = None;
     let mut late_bytes = 0;
     while wait_left != Some(Duration::ZERO) && late_bytes < LATE_BYTES_MAX {
-        let timeout =
-            wait_left.or_else(|| masker.withheld().and_then(|withheld| pause(withheld, is_terminal)));
+        let timeout = wait_left.or_else(|| pause_of(&masker));
         let started = Instant::now();
         let event = events.recv_timeout(timeout.unwrap_or(Duration::MAX));
         wait_left = wait_left.map(|left| left.saturating_sub(started.elapsed()));
@@ -93,34 +102,48 @@ fn write(events: &Receiver<Event>, destination: Stream, patterns: &SharedPattern
                 late_bytes += wait_left.map_or(0, |_| output.len());
                 let patterns = Arc::clone(&patterns.lock());
                 let mut shown = masker.push(&patterns, &output);
-                if masker
-                    .withheld()
-                    .is_some_and(|withheld| pause(withheld, is_terminal) == Some(Duration::ZERO))
-                {
+                if pause_of(&masker) == Some(Duration::ZERO) {
                     shown.extend(masker.release());
                 }
                 show(shown)?;
             }
             Ok(Event::ProgramEnded) => wait_left = Some(LATE_WAIT_MAX),
             Err(RecvTimeoutError::Timeout) => show(masker.release())?,
-            Ok(Event::Closed) | Err(RecvTimeoutError::Disconnected) => break,
+            Ok(Event::Closed) | Err(RecvTimeoutError::Disconnected) => {
+                return show(masker.release()).map(|()| Relayed::All);
+            }
         }
     }
-    show(masker.release())
+    show(masker.release()).map(|()| Relayed::Part)
 }
 
 /// Returns how long the program may be silent before withheld output is shown, or `None` to wait for more output.
 ///
-/// A prompt or a typed key may happen to begin a value, and must appear. But a program that buffers its output into a
-/// pipe can stop in the middle of a value for any length of time.
-fn pause(withheld: Withheld, is_terminal: bool) -> Option<Duration> {
+/// A prompt or a typed key may happen to begin a value, and must appear. But a program that buffers or streams its
+/// output can stop in the middle of a value for any length of time.
+fn pause(withheld: Withheld, is_terminal: bool, may_echo: bool) -> Option<Duration> {
     let is_likely_chance = withheld.matched_bytes < MASKED_BYTES_MIN;
-    match (withheld.ends_line, is_terminal) {
-        (true, _) if is_likely_chance => Some(Duration::ZERO),
+    if withheld.ends_line {
         // An encoder may be about to write the next line.
-        (true, _) => Some(BRIEF_PAUSE),
-        (false, true) if withheld.bytes < MASKED_BYTES_MIN => Some(BRIEF_PAUSE),
-        (false, true) => Some(LONG_PAUSE),
-        (false, false) => is_likely_chance.then_some(LONG_PAUSE),
+        return Some(if is_likely_chance { Duration::ZERO } else { BRIEF_PAUSE });
+    }
+    let is_brief = is_terminal && withheld.bytes < MASKED_BYTES_MIN;
+    (is_likely_chance || may_echo).then_some(if is_brief { BRIEF_PAUSE } else { LONG_PAUSE })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_beginning_of_a_value_is_shown_only_while_the_user_types() {
+        let key = Withheld { bytes: 1, matched_bytes: 9, ends_line: false };
+        let completion = Withheld { bytes: 9, ..key };
+        assert_eq!(pause(key, true, true), Some(BRIEF_PAUSE));
+        assert_eq!(pause(completion, true, true), Some(LONG_PAUSE));
+        for is_terminal in [true, false] {
+            assert_eq!(pause(key, is_terminal, false), None);
+            assert_eq!(pause(completion, is_terminal, false), None);
+        }
     }
 }

@@ -32,6 +32,10 @@ async fn renews_certificate_and_key_across_a_server_restart() {
         expect_code(&output, 0, "/TLS_KEY");
         assert!(!String::from_utf8_lossy(&output.stderr).contains("key_type"));
     }
+    std::fs::write(vault.home().join("print-key"), "cat \"$TLS_KEY\"").unwrap();
+    let masked = "run --mask --certificate TLS=/pki/issue/web:a.shop.test -- sh print-key";
+    let key = stdout(cli_as(&vault, &token, masked));
+    assert!(key.lines().count() > 2 && key.lines().all(|line| line == "***"), "{key}");
     expect_code(&once("/pki/issue/web:other.test"), 1, "other.test");
     expect_code(&once("/pki/issue/other:a.shop.test"), 4, "pki/issue/other");
 

@@ -32,6 +32,10 @@ async fn masks_both_streams_and_keeps_statuses_and_signals() {
     expect_code(&run(&vault, &["run", "--mask", "--no-mask", "--env", "KEY=a", "--", "printenv"]), 0, VALUE);
     expect_code(&run(&vault, &["run", "--mask", "--env", "KEY=a", "--", "/no/program"]), 127, "/no/program");
 
+    let left = "left a process running";
+    assert!(!String::from_utf8_lossy(&output.stderr).contains(left));
+    expect_code(&run(&vault, &masked("sleep 5 & exit 4")), 4, left);
+
     let mut endless = command(&vault, &masked("exec yes")).stdout(Stdio::piped()).spawn().unwrap();
     drop(endless.stdout.take());
     assert_eq!(endless.wait().unwrap().code(), Some(141));
@@ -107,6 +111,8 @@ fn keys_suspend_and_interrupt_a_masked_program() {
     let piped = shell_line(&masked("test -t 1 && ! test -t 0 && echo \"on a terminal $KEY\""));
     let (code, screen) = shell_in_pty(&vault, &format!("true | {piped}"), &[]);
     assert_eq!((code, screen.as_str()), (Some(0), "on a terminal ***\r\n"));
+    let streamed = r#"printf %s "${KEY% to see}"; sleep 1.2; printf " to see""#;
+    assert_eq!(shell_in_pty(&vault, &shell_line(&masked(streamed)), &[]).1, "***");
     let missing = shell_line(&["run", "--mask", "--env", "KEY=a", "--", "/no/program"]);
     assert_eq!(shell_in_pty(&vault, &missing, &[]).0, Some(127));
 }

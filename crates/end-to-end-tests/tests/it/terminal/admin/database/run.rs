@@ -112,6 +112,7 @@ pub(super) async fn revokes_on_every_exit(admin: &Cli<'_>, postgres: &Server) {
     for (line, code, words) in [
         (format!("{APP} --lease OTHER=database/creds/app -- printenv OTHER_USERNAME"), 0, "v-"),
         ("run -- printenv SHOP_USERNAME".to_owned(), 0, "selects database/creds/app"),
+        (format!("{APP} --mask -- printenv DB_USERNAME DB_PASSWORD"), 0, "***\n***\n"),
         (format!("{APP} -- sh exit-7"), 7, ""),
         (format!("{APP} -- /no/program"), 127, "/no/program"),
         (format!("{APP} --lease OTHER=database/creds/none -- true"), 3, "role none does not exist"),
