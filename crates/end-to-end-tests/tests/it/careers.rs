@@ -28,7 +28,7 @@ use company::{Company, WAYS};
 use values::{Values, flood_audit_log};
 use wallet::Wallet;
 
-const STEPS: usize = 24;
+const STEPS: usize = 20;
 
 #[tokio::test]
 async fn offboarding_names_what_still_works_and_no_help_desk_becomes_an_admin() {

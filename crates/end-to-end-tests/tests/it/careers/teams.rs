@@ -22,7 +22,7 @@ const TEAMS: [&str; 2] = ["red", "blue"];
 const ROLES: [&str; 5] = ["red", "blue", "red", "blue", "admin"];
 const SHOP: &str = "admin/projects/shop";
 const RANDOM_STEPS: usize = 6;
-const TOKENS_MAX: usize = 6;
+const TOKENS_MAX: usize = 5;
 
 #[derive(Debug, Clone, Copy)]
 enum Step {

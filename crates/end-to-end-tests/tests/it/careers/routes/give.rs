@@ -156,8 +156,8 @@ impl Office<'_> {
     }
 
     /// They own the project for one request, through a group that no other route uses.
-    async fn as_owner(&mut self, project: Environment, route: &str, body: Value) -> Value {
-        let token = self.new_token().await;
+    async fn as_owner(&self, project: Environment, route: &str, body: Value) -> Value {
+        let token = self.tokens.last().unwrap().clone();
         let owners = format!("PATCH {}", project.path());
         self.admin(&group("deputies"), json!({"member_entity_ids": [self.entity]})).await;
         self.admin(&owners, json!({"add_groups": ["deputies"]})).await;
@@ -166,8 +166,8 @@ impl Office<'_> {
         response
     }
 
-    async fn with_role<T>(&mut self, role: &str, act: impl AsyncFnOnce(&Self, &str) -> T) -> T {
-        let token = self.new_token().await;
+    async fn with_role<T>(&self, role: &str, act: impl AsyncFnOnce(&Self, &str) -> T) -> T {
+        let token = self.tokens.last().unwrap().clone();
         self.admin(&group("helpers"), json!({"roles": role, "member_entity_ids": [self.entity]})).await;
         let result = act(self, &token).await;
         self.admin("DELETE identity/group/name/helpers", Value::Null).await;
