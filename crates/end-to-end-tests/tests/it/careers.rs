@@ -28,7 +28,7 @@ use company::{Company, WAYS};
 use values::{Values, flood_audit_log};
 use wallet::Wallet;
 
-const STEPS: usize = 20;
+const STEPS: usize = 24;
 
 #[tokio::test]
 async fn offboarding_names_what_still_works_and_no_help_desk_becomes_an_admin() {
@@ -58,11 +58,7 @@ async fn career(slapd: &Slapd, issuer: &Issuer, seed: u64) {
     // Consecutive seeds cover every way of becoming an admin.
     let way = WAYS[usize::try_from(seed % WAYS.len() as u64).unwrap()];
     let mut company = Company::hire(slapd, issuer, seed, way, &mut rng).await;
-    // The help desk's attempts are costly, so it makes them either before the career or after it.
-    let is_besieged_first = seed.is_multiple_of(2);
-    if is_besieged_first {
-        help_desk::besiege(&company, &mut rng).await;
-    }
+    help_desk::besiege(&company, &mut rng).await;
 
     let mut wallet = Wallet::default();
     wallet.values = Values::stock(&company).await;
@@ -108,10 +104,8 @@ async fn career(slapd: &Slapd, issuer: &Issuer, seed: u64) {
         "a colleague is locked out"
     );
 
-    if !is_besieged_first {
-        help_desk::besiege(&company, &mut rng).await;
-        assert!(!company.can_begin_login().await, "{way:?}: the help desk undid the offboarding");
-    }
+    help_desk::besiege(&company, &mut rng).await;
+    assert!(!company.can_begin_login().await, "{way:?}: the help desk undid the offboarding");
     company.reuse_address().await;
     assert!(!company.can_begin_login().await, "{way:?}: a successor undid the offboarding");
 }

@@ -12,7 +12,7 @@ use super::company::Company;
 
 /// The name of each key starts with that of its service.
 const SERVICES: [&str; 3] = ["DB", "MAIL", "QUEUE"];
-const STEPS: usize = 10;
+const STEPS: usize = 16;
 const FOLDER: &str = "/secret/urls/";
 const CONFIRM: &str = "POST admin/people/confirm";
 

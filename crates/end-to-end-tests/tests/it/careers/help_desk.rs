@@ -21,17 +21,15 @@ pub(super) async fn besiege(company: &Company<'_>, rng: &mut Rng) {
     let mut calls = [entity_calls(company, &mole).await, other_calls(company, &mole)].concat();
     rng.shuffle(&mut calls);
     let mut done = Vec::new();
-    let mut has_reset = false;
     let mut recovery_codes = Vec::new();
     for (line, body) in calls {
         let Ok(response) = company.call(&desk, &line, body.clone()).await else { continue };
         done.push(format!("{line} {body}"));
         recovery_codes.extend(response["data"]["recovery_codes"].as_array().into_iter().flatten().cloned());
         let directory = company.directory_login();
-        // Each attempt costs a password hash, so a password that was never set is not tried.
-        has_reset |= line.starts_with("POST auth/staff/users/leaver");
-        let logins = [(directory.as_str(), PASSWORD), (USER, PASSWORD), ("userpass/login/mole", MOLE)];
-        for (path, password) in logins.into_iter().chain(has_reset.then_some((USER, MOLE))) {
+        for (path, password) in
+            [(directory.as_str(), PASSWORD), (USER, PASSWORD), (USER, MOLE), ("userpass/login/mole", MOLE)]
+        {
             if let Some(token) = log_in(company, (path, password), &mut recovery_codes).await {
                 assert!(!company.is_admin(&token).await, "{path} gives an admin's token after {done:#?}");
                 let child =

@@ -21,8 +21,8 @@ const PASSWORD: &str = "their-password";
 const TEAMS: [&str; 2] = ["red", "blue"];
 const ROLES: [&str; 5] = ["red", "blue", "red", "blue", "admin"];
 const SHOP: &str = "admin/projects/shop";
-const RANDOM_STEPS: usize = 6;
-const TOKENS_MAX: usize = 5;
+const RANDOM_STEPS: usize = 12;
+const TOKENS_MAX: usize = 6;
 
 #[derive(Debug, Clone, Copy)]
 enum Step {
@@ -335,10 +335,6 @@ impl<'a> Firm<'a> {
                     expected.contains(&matches!(status, 200 | 404)),
                     "{probe:?} by {name}: {status} {text}\n{ledger:?}"
                 );
-                // A token that has ended fails before its rights matter.
-                if status == 401 && ledger.rights_of(name, sent_at).is_empty() {
-                    break;
-                }
             }
         }
     }
