@@ -10,6 +10,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::credential_values::Credential;
 use hyperion_vault_core::name::TokenName;
 use hyperion_vault_core::permissions::Permissions;
+use hyperion_vault_core::policy::AdminPermit;
 use hyperion_vault_core::redact::has_credential;
 use hyperion_vault_core::state::Bearer;
 use hyperion_vault_core::time::Seconds;
@@ -99,7 +100,7 @@ pub(crate) async fn read(tokens: &Tokens, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     let name = parse_name(&call.parameter.clone(), call)?;
     let details = match tokens.look_up(permit.clone(), &name) {
-        Err(AppError::NotFound(_)) if has_credential(name.as_str()) => {
+        Err(AppError::NotFound(_)) if is_value(tokens, &permit, &name, call) => {
             details(&tokens.look_up_value(permit, name.as_str(), &mut call.audit)?)
         }
         found => TokenDetails::from(&found?),
@@ -119,6 +120,12 @@ pub(crate) async fn revoke_by_value(tokens: &Tokens, call: &mut Call) -> Handler
     Ok(respond::json(StatusCode::OK, &details(&revoked)))
 }
 
+/// An ID that an admin chose has no shape, so only a lookup tells it from a name.
+fn is_value(tokens: &Tokens, permit: &AdminPermit, name: &TokenName, call: &mut Call) -> bool {
+    has_credential(name.as_str())
+        || tokens.look_up_value(permit.clone(), name.as_str(), &mut call.audit).is_ok()
+}
+
 fn details(credential: &Credential) -> TokenDetails {
     match credential {
         Credential::Token(token) => token.into(),
@@ -131,7 +138,7 @@ pub(crate) async fn revoke(tokens: &Tokens, call: &mut Call) -> HandlerResult {
     let name = parse_name(&call.parameter.clone(), call)?;
     match tokens.revoke(permit.clone(), name.clone(), &mut call.audit).await {
         // An earlier CLI sends the token itself as the name. It has leaked, so it must not stay valid.
-        Err(AppError::NotFound(_)) if has_credential(name.as_str()) => {
+        Err(AppError::NotFound(_)) if is_value(tokens, &permit, &name, call) => {
             tokens.revoke_value(permit, name.as_str(), &mut call.audit).await?;
         }
         revoked => revoked?,
