@@ -367,13 +367,6 @@ impl AuditContext {
         self.finish(end).await
     }
 
-    /// Iterates over the names that a request is about. A background operation has none from a client.
-    pub fn client_names(&self) -> impl Iterator<Item = &str> {
-        let event = &self.event;
-        let secrets = event.secrets.iter().map(|secret| &secret.name);
-        event.name.iter().chain(secrets).filter(|_| event.client.is_some()).map(String::as_str)
-    }
-
     /// Returns whether a record was written, as it is before every change.
     #[must_use]
     pub fn has_record(&self) -> bool {

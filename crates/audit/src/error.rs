@@ -4,6 +4,7 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
+pub use hyperion_vault_audit_format::chain::LineError;
 use thiserror::Error;
 
 /// The operation that failed.
@@ -50,17 +51,6 @@ impl AuditError {
     pub(super) fn at(step: Step) -> impl FnOnce(io::Error) -> AuditError {
         move |error| AuditError::Failed { step, kind: error.kind() }
     }
-}
-
-/// An error validating a single line.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-pub enum LineError {
-    #[error("malformed record")]
-    Malformed,
-    #[error("unsupported record format version {0}")]
-    UnknownFormat(u32),
-    #[error("hash mismatch: the record was modified")]
-    WrongHash,
 }
 
 /// An error opening the log, which prevents the server from starting.

@@ -1,8 +1,5 @@
 //! Supplies this node's part of an export. [`hyperion_vault_api::audit_export`] describes the file.
 
-mod saved_text;
-mod verify;
-
 use std::io::{self, BufReader, Seek, SeekFrom};
 use std::path::Path;
 
@@ -10,9 +7,6 @@ use hyperion_vault_api::audit_export::AuditLines;
 use hyperion_vault_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-pub use self::verify::{
-    ExportError, ExportFault, ExportedNode, FileKind, VerifiedExport, file_kind, verify_export,
-};
 use crate::chain::{LINE_BYTES_MAX, check};
 use crate::lines::{ForwardLines, Line};
 use crate::seek::end_of_records_before;

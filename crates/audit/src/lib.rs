@@ -7,7 +7,7 @@
 //! | File | Purpose |
 //! |---|---|
 //! | `action.rs`, `record.rs`, `rights.rs` | record contents |
-//! | `chain.rs` | line format and hash chain |
+//! | `chain.rs` | encoding of a line |
 //! | `context.rs` | per-operation audit context |
 //! | `log.rs` | public handle |
 //! | `refusals.rs` | counting of excess refusals and anonymous fetches |
@@ -21,7 +21,7 @@
 //! | `reach.rs`, `archive.rs` | how far back the log reaches, and the format of archived segments |
 //! | `access_class.rs`, `digest.rs`, `replay.rs` | the input of the access record |
 //! | `masking.rs` | credentials that were sent as names |
-//! | `export.rs` | exports of a period, and their verification |
+//! | `export.rs` | this node's part of an export |
 //! | `verify.rs` | tamper detection |
 //! | `anchored_head.rs` | checks against an anchored head |
 //! | `stdout_copy.rs` | forwarding to stdout |
@@ -80,9 +80,7 @@ pub use context::{AuditContext, Completion};
 pub use devices::DeviceFault;
 pub use digest::{Backlog, Digest, DigestEntry};
 pub use error::{AuditError, AuditOpenError, LineError, Step};
-pub use export::{
-    Enclosure, ExportError, ExportFault, ExportedNode, FileKind, VerifiedExport, file_kind, verify_export,
-};
+pub use export::Enclosure;
 pub use log::{Appended, AuditLog, AuditStats};
 pub use query::{PAGE_RECORDS_DEFAULT, PAGE_RECORDS_MAX, Page, Query, query};
 pub use reach::{ArchiveState, Reach};

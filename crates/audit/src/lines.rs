@@ -1,23 +1,15 @@
 //! Forward and reverse line readers with bounded memory use.
 
 use std::fs::File;
-use std::io::{self, BufRead, Read};
+use std::io;
 use std::os::unix::fs::FileExt;
+
+pub(super) use hyperion_vault_audit_format::lines::{ForwardLines, Line};
 
 use super::chain::LINE_BYTES_MAX;
 
 /// Block size for reading backwards.
 const BLOCK_BYTES: usize = 64 << 10;
-
-/// A line, excluding its newline.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Line<'a> {
-    Complete(&'a [u8]),
-    /// A final line with no terminating newline.
-    Torn(&'a [u8]),
-    /// The line exceeds [`LINE_BYTES_MAX`], so it cannot be a valid record.
-    TooLong,
-}
 
 /// Complete lines with their newlines. It iterates in reverse order, and omits the newlines.
 pub(super) struct Block<'a>(pub(super) &'a [u8]);
@@ -30,31 +22,6 @@ impl<'a> Iterator for Block<'a> {
         let (earlier, line) = body.split_at_checked(last_line_end(body).unwrap_or(0))?;
         self.0 = earlier;
         Some(line)
-    }
-}
-
-/// Reads lines in file order.
-pub(super) struct ForwardLines<R> {
-    reader: R,
-    buffer: Vec<u8>,
-}
-
-impl<R: BufRead> ForwardLines<R> {
-    pub(super) fn new(reader: R) -> ForwardLines<R> {
-        ForwardLines { reader, buffer: Vec::new() }
-    }
-
-    /// Returns the next line, or `None` at the end of the file.
-    pub(super) fn next(&mut self) -> io::Result<Option<Line<'_>>> {
-        let limit = LINE_BYTES_MAX + 1;
-        self.buffer.clear();
-        (&mut self.reader).take(limit as u64).read_until(b'\n', &mut self.buffer)?;
-        Ok(match self.buffer.split_last() {
-            None => None,
-            Some((b'\n', line)) => Some(Line::Complete(line)),
-            Some(_) if self.buffer.len() == limit => Some(Line::TooLong),
-            Some(_) => Some(Line::Torn(&self.buffer)),
-        })
     }
 }
 

@@ -41,7 +41,8 @@ pub(super) struct Prefilter {
 impl Prefilter {
     pub(super) fn new(query: &Query) -> Prefilter {
         // A name that may be masked has two spellings, so it is left to the parser.
-        let unnamed = query.masked().map(|masked| Query { name: None, about: String::new(), ..masked });
+        let unnamed =
+            query.masked().map(|masked| Query { name: None, mount: None, about: String::new(), ..masked });
         let query = unnamed.as_ref().unwrap_or(query);
         let mut actions: Vec<_> =
             query.actions.iter().map(|action| action.as_str().as_bytes().to_vec()).collect();

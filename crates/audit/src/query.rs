@@ -115,11 +115,11 @@ impl Query {
 
     /// If the query asks for a name that some records have only as a mask, returns the query for those.
     pub(super) fn masked(&self) -> Option<Query> {
-        if !self.name.iter().chain([&self.about]).any(|text| has_credential(text)) {
+        if !self.name.iter().chain(&self.mount).chain([&self.about]).any(|text| has_credential(text)) {
             return None;
         }
         let mut masked = self.clone();
-        masked.name.iter_mut().chain([&mut masked.about]).for_each(mask_in_place);
+        masked.name.iter_mut().chain(&mut masked.mount).chain([&mut masked.about]).for_each(mask_in_place);
         Some(masked)
     }
 

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+pub use hyperion_vault_audit_format::chain::FORMAT_VERSION;
 use hyperion_vault_core::identity::CallerEntity;
 use hyperion_vault_core::service_token::TokenSource;
 use hyperion_vault_core::time::Timestamp;
@@ -13,9 +14,6 @@ use super::action::{Action, Outcome};
 use super::masking::mask_event;
 use super::rfc3339;
 use super::rights::RightsRecord;
-
-/// Version of the line format that this program writes.
-pub const FORMAT_VERSION: u32 = 1;
 
 /// Maximum length of a client-supplied field, in characters. Exceeds all name limits, so only invalid names are
 /// truncated.

@@ -8,6 +8,7 @@ use hyperion_vault_core::time::Timestamp;
 
 use crate::chain::check;
 use crate::lines::{ForwardLines, Line};
+use crate::masking::lacks_stored_name;
 use crate::seek::end_of_records_before;
 use crate::segment::{Files, open};
 use crate::{AuditError, AuditLog, Backlog, Digest, Head, Record, contains_head};
@@ -22,7 +23,7 @@ pub struct Replayed {
     pub digest: Digest,
     /// The time of its last record.
     pub time: Option<Timestamp>,
-    /// The time of the last record that follows deleted or damaged ones.
+    /// The time of the last record that follows deleted or damaged ones, or in which a needed name is masked.
     pub missing_until: Option<Timestamp>,
     records: usize,
 }
@@ -89,7 +90,7 @@ impl Replayed {
                 return Ok(false);
             }
             let Ok(record) = serde_json::from_slice::<Record>(line) else { continue };
-            if link.prev != self.digest.to.hash {
+            if link.prev != self.digest.to.hash || lacks_stored_name(&record) {
                 self.missing_until = Some(record.time);
             }
             self.time = Some(record.time);

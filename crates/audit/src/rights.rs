@@ -88,6 +88,11 @@ impl RightsRecord {
         self.items().flat_map(RightsItem::names)
     }
 
+    pub(super) fn names_mut(&mut self) -> impl Iterator<Item = &mut String> {
+        let items = [&mut self.holder].into_iter().chain(&mut self.removed).chain(&mut self.added);
+        items.flat_map(|item| [&mut item.name].into_iter().chain(&mut item.logins))
+    }
+
     /// Iterates over the names, IDs and logins of the people whom the change names.
     pub(super) fn people(&self) -> impl Iterator<Item = &str> {
         let is_person = |item: &&RightsItem| {

@@ -15,6 +15,7 @@ use super::digest::is_tracked;
 use super::error::{AuditError, Step};
 use super::journal::Journal;
 use super::log::Appended;
+use super::masking::without_tokens;
 use super::queue::{Jobs, PendingRecord, Work};
 use super::record::{Event, Record};
 use super::refusals::Count;
@@ -115,7 +116,7 @@ impl Writer {
         let mut lines = Vec::new();
         let mut head = self.head;
         let mut chain = |record: &Record, head: Head| {
-            seal(record, &head.hash, &mut lines).map_err(AuditError::at(Step::Encode))
+            seal(&without_tokens(record), &head.hash, &mut lines).map_err(AuditError::at(Step::Encode))
         };
         if let Some(note) = self.note.clone() {
             head = chain(&Record::recovered(note, head.seq + 1, now, self.node), head)?;

@@ -46,6 +46,18 @@ pub(crate) mod server {
     }
 }
 
+pub(crate) mod audit_verify {
+    use std::process::ExitCode;
+
+    use anyhow::anyhow;
+    use hyperion_vault_commands::audit::verify;
+    pub(crate) use hyperion_vault_commands::audit::verify::VerifyExportArgs as VerifyArgs;
+
+    pub(crate) fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
+        verify::run(args).ok_or_else(|| anyhow!("verifying anything but an export {}", super::ADVICE))
+    }
+}
+
 macro_rules! absent {
     ($($module:ident::$arguments:ident),*) => {
         $(pub(crate) mod $module {
@@ -55,7 +67,6 @@ macro_rules! absent {
 }
 
 absent!(
-    audit_verify::VerifyArgs,
     backup_recover::RecoverArgs,
     check::CheckArgs,
     kms_check::CheckArgs,

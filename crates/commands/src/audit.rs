@@ -4,6 +4,7 @@ mod export;
 mod search;
 mod status;
 mod table;
+pub mod verify;
 
 use std::io::{self, Write};
 use std::process::ExitCode;

@@ -1,28 +1,23 @@
 //! `hyperion-vault audit verify`: checks a node's audit log, or an export.
 
 mod archive;
-mod export;
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use clap::Args;
 use hyperion_vault_api::audit::{AuditHead, AuditTrailHeads};
 use hyperion_vault_api::client::Client;
-use hyperion_vault_audit::{ClosedSegment, Damage, FileKind, Hash, Head, VerifyError, verify};
+use hyperion_vault_audit::{ClosedSegment, Damage, Hash, Head, VerifyError, verify};
+use hyperion_vault_commands::audit::verify::{self as export, EXIT_DAMAGED, is_export, print_report};
 use hyperion_vault_commands::failure::with_hint;
-use hyperion_vault_commands::output::{ignore_broken_pipe, report_error};
 use hyperion_vault_commands::remote::{Remote, block_on};
 use hyperion_vault_platform::environment::environment;
 use hyperion_vault_server::config::audit_path;
 
-/// Exit code for a damaged log.
-const EXIT_DAMAGED: u8 = 1;
-/// Exit code for a verification that could not be completed.
-const EXIT_UNCHECKED: u8 = 2;
 /// Time for the cluster to learn of records that retention has just removed.
 const RETENTION_DELAY: Duration = Duration::from_secs(1);
 
@@ -65,27 +60,24 @@ pub struct VerifyArgs {
 }
 
 pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
-    // Buffer the report so that a closed pipe cannot change the verdict.
-    let mut report = Vec::new();
-    let verdict = verify_trail(args, &mut report);
-    let printed = ignore_broken_pipe(io::stdout().write_all(&report));
-    Ok(printed.and(verdict).unwrap_or_else(|error| {
-        report_error(&format!("{error:#}"));
-        ExitCode::from(EXIT_UNCHECKED)
-    }))
+    Ok(print_report(|out| verify_trail(args, out)))
+}
+
+/// Whether a node keeps its log at `path`. Whatever has replaced that log must not pass as another kind of file.
+fn is_node_log(path: &Path) -> bool {
+    path.with_added_extension("lock").exists() || ClosedSegment::list(path).is_ok_and(|all| !all.is_empty())
 }
 
 fn verify_trail(args: &VerifyArgs, out: &mut Vec<u8>) -> anyhow::Result<ExitCode> {
-    if let Some(path) = &args.path {
-        match export::kind_of(path) {
-            FileKind::Export => return export::verify(args, path, out),
-            FileKind::SearchOutput => bail!(
-                "{} is the output of `audit search` or `audit tail`. It has no hashes, so it cannot show whether records \
-                 were changed or removed. For a file that can, run `hyperion-vault audit export --since TIME --until TIME`",
-                path.display()
-            ),
-            FileKind::Log => {}
-        }
+    if let Some(path) = args.path.as_deref().filter(|path| !is_node_log(path))
+        && is_export(path)?
+    {
+        ensure!(
+            args.archive.is_none() && args.node_id.is_none() && !args.accept_new_trail,
+            "{} is an export of all nodes, so --archive, --node-id and --accept-new-trail do not apply",
+            path.display()
+        );
+        return export::verify(path, args.against.as_deref(), &args.remote, out);
     }
     let vars: Vec<_> = environment().collect();
     let node_id = match args.node_id {
@@ -140,12 +132,8 @@ fn verify_files(
     let Expected { node_id, cluster, trails, archived } = expected;
     let heads = trails.first().map(parse_heads).transpose()?.unwrap_or_default();
     match verify(path, heads.iter().copied().chain(archived.filter(|last| last.seq > 0))) {
-        // A new node's log is empty too, but has its lock file beside it.
-        Ok(verified)
-            if verified.last_seq == 0
-                && archived.is_none()
-                && !path.with_added_extension("lock").exists() =>
-        {
+        // A new node's log is empty too.
+        Ok(verified) if verified.last_seq == 0 && archived.is_none() && !is_node_log(path) => {
             bail!("{} is empty, so there is nothing to verify", path.display())
         }
         Ok(verified) => {

@@ -13,6 +13,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "commands",
         &[
             "admin",
+            "audit-format",
             "aws-engine",
             "backup-format",
             "database-schema",
@@ -63,7 +64,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("app-governance", &["app"]),
     ("app", &["auth", "cluster", "kms", "audit", "sql", "engine", "totp"]),
     ("engine", &["core"]),
-    ("audit", &["api", "crypto", "telemetry"]),
+    ("audit", &["audit-format", "telemetry"]),
+    ("audit-format", &["api", "crypto"]),
     ("sql", &["crypto", "dns", "trust"]),
     ("http", &["telemetry"]),
     ("telemetry", &["outbound"]),

@@ -6,8 +6,18 @@ use super::finding::Finding;
 use super::tree::Tree;
 
 /// The crates of the client-only build that may perform I/O, other than `platform`.
-const CLIENT: [&str; 9] =
-    ["admin", "api", "aws", "backup-format", "cli", "commands", "migrate", "outbound", "trust"];
+const CLIENT: [&str; 10] = [
+    "admin",
+    "api",
+    "audit-format",
+    "aws",
+    "backup-format",
+    "cli",
+    "commands",
+    "migrate",
+    "outbound",
+    "trust",
+];
 /// The module that the client-only build replaces.
 const FULL_BUILD_ONLY: &str = "crates/cli/src/node.rs";
 const UNAVAILABLE: [&[&str]; 12] = [

@@ -1,8 +1,6 @@
-//! Finds a credential by its value: to revoke it after a leak, and to keep it from becoming a name.
+//! Finds a credential by its value, to revoke it after a leak.
 
-use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::redact::{TOKEN_PREFIX, credentials_in};
-use hyperion_vault_core::state::rights::{Item, RightsChange};
+use hyperion_vault_core::redact::credentials_in;
 use hyperion_vault_core::state::table::one_time::{self, OneTimeResponse};
 use hyperion_vault_core::state::table::{service_tokens, token_fingerprints, tokens};
 use hyperion_vault_core::state::{Bearer, StateFault};
@@ -11,12 +9,10 @@ use hyperion_vault_core::token::{Token, TokenFingerprint};
 use hyperion_vault_crypto::KEY_BYTES;
 use zeroize::Zeroizing;
 
-use crate::error::AppError;
 use crate::ports::View;
 
-const GENERATED_TOKEN_BYTES: usize = 47;
 /// The lengths of a generated token, a code, and a bootstrap token as the manual makes it.
-const USUAL_LENGTHS: [usize; 3] = [GENERATED_TOKEN_BYTES, 64, 68];
+const USUAL_LENGTHS: [usize; 3] = [47, 64, 68];
 
 /// A credential that has not ended. It may be unusable for now, such as the token of a disabled person.
 pub enum Credential {
@@ -49,7 +45,6 @@ fn named_token(view: &View, value: &str) -> Result<Option<Token>, StateFault> {
     Ok(tokens::get(&**view, &name)?.filter(|token| token.fingerprint == fingerprint))
 }
 
-/// Leaves out the IDs that admins choose, which could be guessed by trying them as names.
 fn find_exact(view: &View, now: Timestamp, value: &str) -> Result<Option<Credential>, StateFault> {
     if let Some(token) = named_token(view, value)?.filter(|token| token.is_live(now)) {
         return Ok(Some(Credential::Token(Bearer::Named(Box::new(token)))));
@@ -66,33 +61,4 @@ fn find_exact(view: &View, now: Timestamp, value: &str) -> Result<Option<Credent
     }
     let row = one_time::get(&**view, &TokenFingerprint::of(code.as_slice()))?;
     Ok(row.filter(|row| row.expires_at > now).map(|row| Credential::OneTime(Box::new(row))))
-}
-
-/// Refuses a change that would store a valid credential in a name. Lists show names, and so does the audit log.
-pub(super) fn refuse_as_name(
-    view: &View,
-    now: Timestamp,
-    audit: &AuditContext,
-    rights: &[RightsChange],
-) -> Result<(), AppError> {
-    let gains = rights.iter().filter(|change| !change.added.is_empty());
-    let items = gains.flat_map(|change| change.added.iter().chain([&change.holder]));
-    let is_lowercased = |item: &Item| credentials_in(&item.name).any(is_lowercased_token);
-    let mut is_refused = audit.client_names().next().is_some() && items.clone().any(is_lowercased);
-    for name in audit.client_names().chain(items.map(|item| item.name.as_str())) {
-        is_refused |= find_inside(view, now, name)?.is_some();
-    }
-    if is_refused {
-        let message = "a name must not contain a valid token or code, because others can see names";
-        return Err(AppError::Invalid(format!("{message}; choose another name")));
-    }
-    Ok(())
-}
-
-/// The names of users and policies are lowercased first. Such a token cannot be looked up, but it could be restored by
-/// trying both cases of each letter.
-fn is_lowercased_token(word: &str) -> bool {
-    word.len() == GENERATED_TOKEN_BYTES
-        && word.starts_with(TOKEN_PREFIX)
-        && !word.contains(|letter: char| letter.is_ascii_uppercase())
 }

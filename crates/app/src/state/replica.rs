@@ -29,7 +29,6 @@ use self::request::Basis;
 use self::time::Settling;
 use crate::error::{AppError, Unavailability};
 use crate::ports::{Consensus, KmsFinding, ProposeError, View};
-use crate::state::credential_values::refuse_as_name;
 use crate::state::grants::GrantVerifier;
 
 /// Number of lock stripes for secret names. A collision only causes a wait.
@@ -346,9 +345,6 @@ impl Replica {
             && let Some(refusal) = request::wrapping_refusal(&command, &*self.view())?
         {
             return Err(refusal.into());
-        }
-        if class != ReserveUse::Removal {
-            refuse_as_name(&self.view(), self.clock.now(), audit, &rights)?;
         }
         audit.set_reserve_use(class);
         audit.record_before_rights_change(rights).await?;

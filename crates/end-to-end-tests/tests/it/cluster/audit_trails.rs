@@ -45,6 +45,11 @@ impl Cluster {
         assert_eq!(String::from_utf8_lossy(&export.stdout).matches(r#""action":"secret.create""#).count(), 3);
         expect_code(&self.verify_saved(&export.stdout, &[]), 0, "node 3: records 1 to");
         expect_code(&self.verify_saved(&export.stdout, &["--against", &self.url(2)]), 0, "matches the logs");
+        let node = tempfile::tempdir().unwrap();
+        let log = node.path().join("audit.jsonl");
+        std::fs::write(log.with_added_extension("lock"), "").unwrap();
+        std::fs::write(&log, &export.stdout).unwrap();
+        expect_code(&self.run_audit(&["verify", "--path", log.to_str().unwrap()]), 1, "malformed record");
         let edited = String::from_utf8(export.stdout).unwrap().replace("made-at-2", "made-at-9");
         expect_code(&self.verify_saved(edited.as_bytes(), &[]), 1, "node 2, record");
         let search = self.run_audit(&["search", "--since", "1h", "--all"]);

@@ -33,6 +33,8 @@ async fn first_week_with_installed_client() {
     {
         admin.expect(line, 1, "is not in the client-only build");
     }
+    admin.save("period.jsonl", admin.ok("audit export --since 1h"));
+    admin.expect("audit verify --path period.jsonl", 0, "a complete export");
     admin.expect("backup laptop/vault.jsonl", 0, "OK");
     admin.expect("path-help database", 0, "static-creds");
     admin.piped("secret put probe", "value", 0, "");

@@ -68,6 +68,12 @@ async fn every_kind_of_token_is_revoked_by_its_value() {
         admin.piped("token show", value, 3, "not a valid token");
     }
 
+    let chosen =
+        admin.log_in("auth/token/create policies=default id", "an-id-that-is-given-as-an-argument-to-revoke");
+    admin.ok(&format!("token revoke {} --yes", chosen.token));
+    admin.piped("token show", &chosen.token, 3, "not a valid token");
+    values.push(chosen.token);
+
     let olga = user(&admin, "olga");
     admin.ok("project edit shop --add-owner olga");
     let own = token(&olga, "deploy --in shop --read prod");
@@ -92,8 +98,8 @@ async fn a_misplaced_credential_is_masked_and_no_name_hides_a_read() {
         for words in [
             &["secret", "get", &credential][..],
             &["user", "show", &credential],
-            &["secret", "mv", "shop/prod", &credential],
-            &["role", "create", &credential],
+            &["secret", "mv", "shop/absent", &credential],
+            &["role", "show", &credential],
             &["project", "grant", "shop", "bob", "--write", "prod", "--for", "1h", "--reason", &reason],
             &["project", "show", "shop"],
         ] {
@@ -101,12 +107,6 @@ async fn a_misplaced_credential_is_masked_and_no_name_hides_a_read() {
             let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
             assert!(!printed.contains(&credential), "{words:?}: {printed}");
         }
-        admin.piped(&format!("secret put shop/{credential}"), "value", 1, "must not contain a valid token");
-        admin.expect(
-            &format!("user edit bob --add-policy {credential}"),
-            1,
-            "must not contain a valid token",
-        );
         for (method, path) in
             [(Method::GET, "secret/data"), (Method::DELETE, "secret/data"), (Method::GET, "x")]
         {
@@ -119,11 +119,19 @@ async fn a_misplaced_credential_is_masked_and_no_name_hides_a_read() {
     }
     admin.expect("audit search --rights --person bob", 0, "], INC-9");
 
-    let lookalike = format!("shop/prod/hvt_{}", "aB3".repeat(14));
-    admin.piped(&format!("secret put {lookalike}"), "value", 0, "");
-    admin.ok("role create reader --allow read:shop/*");
-    admin.ok("user edit bob --add-role reader");
-    admin.log_in("auth/userpass/login/bob password", "password").ok(&format!("secret get {lookalike}"));
-    admin.expect("audit search --person bob --action secret.read", 0, &lookalike);
-    admin.expect("user offboard bob --yes", 0, &lookalike);
+    // Earlier releases stored a valid token as a name, so that keeps working.
+    let stored = token(&admin, "stored --role shop-prod-read").token;
+    let name = format!("shop/prod/{stored}");
+    admin.piped(&format!("secret put {name}"), "value", 0, "");
+    admin.ok(&format!("role create {stored} --allow read:shop/*"));
+    admin.ok(&format!("user edit bob --add-role {stored}"));
+    admin.log_in("auth/userpass/login/bob password", "password").ok(&format!("secret get {name}"));
+    admin.expect(
+        &format!("audit search --person bob --action secret.read --name {name}"),
+        0,
+        "shop/prod/[masked:",
+    );
+    admin.expect("user offboard bob --yes", 0, &name);
+    admin.ok(&format!("secret mv {name} shop/prod/renamed"));
+    expect_unlogged(&vault, &stored);
 }

@@ -3,6 +3,8 @@
 //! Its hashes have no key, so someone could rebuild all of them after a change. Only a checksum that was kept
 //! elsewhere, or the nodes' own logs, can reveal that.
 
+mod saved_text;
+
 use std::io::{self, Read};
 
 use hyperion_vault_api::audit_export::{EXPORT_FORMAT, EXPORT_LINE_START, ExportLine};
@@ -12,9 +14,8 @@ use serde::Deserialize;
 use sha2::{Digest, Sha256};
 use thiserror::Error;
 
-use super::saved_text::SavedLines;
-use crate::chain::check;
-use crate::{Hash, Head, LineError};
+use self::saved_text::SavedLines;
+use crate::chain::{Hash, Head, LineError, check};
 
 /// No export has more reasons to be incomplete.
 const MISSING_MAX: usize = 4_096;
@@ -87,9 +88,12 @@ pub enum ExportFault {
 
 /// The one field of a record that verification needs, so that it accepts the actions of later releases.
 #[derive(Deserialize)]
-struct Dated {
-    #[serde(with = "crate::rfc3339")]
-    time: Timestamp,
+struct Dated<'a> {
+    time: &'a str,
+}
+
+fn time_of(line: &[u8]) -> Option<Timestamp> {
+    parse_rfc3339(serde_json::from_slice::<Dated<'_>>(line).ok()?.time).ok()
 }
 
 /// Tells the kinds of file apart. One line with a hash makes it a log, so that a damaged log is reported as such.
@@ -103,7 +107,7 @@ pub fn file_kind(file: impl Read) -> io::Result<FileKind> {
         if memchr::memmem::find(&line, br#""hash":"#).is_some() {
             return Ok(FileKind::Log);
         }
-        if serde_json::from_slice::<Dated>(&line).is_ok() {
+        if time_of(&line).is_some() {
             kind = FileKind::SearchOutput;
         }
     }
@@ -194,8 +198,8 @@ impl Verifier<'_> {
                 return Err(ExportFault::MissingRecord { node, seq });
             }
             let link = check(&line).map_err(|error| ExportFault::Record { node, seq, error })?;
-            let malformed = |_| ExportFault::Record { node, seq, error: LineError::Malformed };
-            let Dated { time } = serde_json::from_slice(&line).map_err(malformed)?;
+            let time =
+                time_of(&line).ok_or(ExportFault::Record { node, seq, error: LineError::Malformed })?;
             if link.seq != seq {
                 return Err(ExportFault::MissingRecord { node, seq });
             }
