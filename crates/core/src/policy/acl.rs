@@ -6,6 +6,7 @@
 //!
 //! Compilation is much slower than evaluation, so callers cache the compiled ACL.
 
+mod ceiling;
 mod comparison;
 
 use std::collections::BTreeMap;
@@ -81,6 +82,8 @@ pub struct Acl {
     /// The token's ACL without its temporary roles, if it has any. What that allows stays allowed, although a role's rule
     /// overrides the less specific rules of policies.
     lasting: Option<Arc<Acl>>,
+    /// This ACL with further policies, of which only the restrictions apply.
+    ceiling: Option<Arc<Acl>>,
 }
 
 impl Acl {
@@ -207,9 +210,9 @@ impl Acl {
     /// that depend on parameter constraints which the request is not known to satisfy.
     pub(super) fn rule(&self, path: &str) -> Option<CapabilitySet> {
         let usable = |acl: &Acl| {
-            let Granted { capabilities, constraints } = acl.best_match(path, None)?;
+            let Granted { capabilities, constraints } = acl.granted(path, None)?;
             let unchecked = constraints.as_ref().filter(|_| self.satisfied.as_deref() != Some(path));
-            Some(unchecked.map_or(*capabilities, |constraints| capabilities.without(constraints.withheld())))
+            Some(unchecked.map_or(capabilities, |constraints| capabilities.without(constraints.withheld())))
         };
         Some(usable(self)?.union(self.lasting().and_then(usable).unwrap_or_default()))
     }
@@ -221,7 +224,9 @@ impl Acl {
     }
 
     fn own_constraints(&self, path: &str) -> Option<&ParameterRules> {
-        self.has_constraints.then(|| self.best_match(&canonical(path), None))??.constraints.as_deref()
+        let own = self.has_constraints.then(|| self.best_match(&canonical(path), None)).flatten();
+        own.and_then(|own| own.constraints.as_deref())
+            .or_else(|| self.ceiling.as_ref()?.own_constraints(path))
     }
 
     /// Returns the ACL for one request to `path`, whose parameters `accepts` checks against any constraints.
@@ -335,14 +340,21 @@ impl Acl {
     /// A path with a trailing slash also matches rules without one, at lower priority.
     pub(super) fn folder_capabilities(&self, path: &str) -> CapabilitySet {
         let path = canonical(path);
-        let granted = |acl: &Acl| acl.best_match(&path, path.strip_suffix('/')).map(|rule| rule.capabilities);
+        let granted = |acl: &Acl| acl.granted(&path, path.strip_suffix('/')).map(|rule| rule.capabilities);
         granted(self).unwrap_or_default().union(self.lasting().and_then(granted).unwrap_or_default())
     }
 
     /// Returns the rule that applies to `path`, with the rule's own path.
     pub(super) fn matched_rule(&self, path: &str) -> Option<MatchedRule> {
         let path = canonical(path);
-        let granted = self.best_match(&path, path.strip_suffix('/'))?;
+        let alias = path.strip_suffix('/');
+        let granted = self.best_match(&path, alias);
+        if let Some(ceiling) = &self.ceiling
+            && self.granted(&path, alias).as_ref() != granted
+        {
+            return ceiling.matched_rule(&path);
+        }
+        let granted = granted?;
         let path =
             [self].into_iter().chain(self.policies_only.as_deref()).find_map(|acl| acl.path_of(granted));
         Some(MatchedRule {
@@ -434,6 +446,7 @@ impl AclBuilder {
             roles_only: None,
             policies_only: None,
             lasting: None,
+            ceiling: None,
             exact: self.exact.into_iter().collect(),
             prefixes: PrefixTable::new(self.prefixes),
             wildcards: self.wildcards.into_iter().rev().collect(),

@@ -67,6 +67,10 @@ impl CapabilitySet {
         CapabilitySet(self.0 | other.0)
     }
 
+    pub(super) const fn intersection(self, other: CapabilitySet) -> CapabilitySet {
+        CapabilitySet(self.0 & other.0)
+    }
+
     pub(super) const fn without(self, other: CapabilitySet) -> CapabilitySet {
         CapabilitySet(self.0 & !other.0)
     }

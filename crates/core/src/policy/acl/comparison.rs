@@ -14,13 +14,15 @@ impl Acl {
         if former.is_root {
             return false;
         }
-        if self.is_root || self.unresolved_denials.len() < former.unresolved_denials.len() {
+        let restricting = self.ceiling.as_deref().unwrap_or(self);
+        if self.is_root || restricting.unresolved_denials.len() < former.unresolved_denials.len() {
             return true;
         }
         let kept = self.rules();
         let mut changed = former.rules();
         changed.retain(|pattern, granted| kept.get(pattern) != Some(&*granted));
-        changed.keys().any(|one| kept.keys().any(|other| self.exceeds_at(former, &common_path(one, other))))
+        let all = restricting.rules();
+        changed.keys().any(|one| all.keys().any(|other| self.exceeds_at(former, &common_path(one, other))))
     }
 
     /// Whether both ACLs allow some request that `counts` accepts. It is offered one path for each pair of rules.
@@ -50,7 +52,7 @@ impl Acl {
     #[must_use]
     pub fn may_permit(&self, path: &str, capability: Capability) -> bool {
         self.is_root
-            || self.best_match(path, None).is_some_and(|rule| rule.capabilities.allows(capability.into()))
+            || self.granted(path, None).is_some_and(|rule| rule.capabilities.allows(capability.into()))
             || self.lasting().is_some_and(|lasting| lasting.may_permit(path, capability))
     }
 
@@ -59,10 +61,10 @@ impl Acl {
     }
 
     fn exceeds_at(&self, former: &Acl, path: &str) -> bool {
-        let Some(new) = self.best_match(path, None).filter(|new| new.capabilities.allows_any()) else {
+        let Some(new) = self.granted(path, None).filter(|new| new.capabilities.allows_any()) else {
             return false;
         };
-        former.best_match(path, None).is_none_or(|old| {
+        former.granted(path, None).is_none_or(|old| {
             !old.capabilities.allows(new.capabilities)
                 || (old.constraints.is_some() && old.constraints != new.constraints)
         })

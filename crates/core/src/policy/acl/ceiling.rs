@@ -1,0 +1,69 @@
+//! Limits one ACL by another, so that a token can lose the grants of a policy and keep its restrictions.
+
+use std::sync::{Arc, OnceLock};
+
+use super::{Acl, DENIED, Granted};
+
+impl Acl {
+    /// Returns an ACL that allows only what both allow. `ceiling` must be this ACL with further policies.
+    #[must_use]
+    pub fn limited_by(&self, ceiling: Arc<Acl>) -> Acl {
+        Acl { ceiling: Some(ceiling), is_admin: OnceLock::new(), ..self.clone() }
+    }
+
+    /// Like [`Acl::best_match`], without what the ceiling withholds.
+    pub(super) fn granted(&self, path: &str, alias: Option<&str>) -> Option<Granted> {
+        let own = self.best_match(path, alias);
+        let Some(limit) = self.ceiling.as_ref().and_then(|ceiling| ceiling.best_match(path, alias)) else {
+            return own.cloned();
+        };
+        if limit.capabilities.denies() || own.is_some_and(|own| own.capabilities.denies()) {
+            return Some(DENIED.clone());
+        }
+        let own = own?;
+        let mut capabilities = own.capabilities.intersection(limit.capabilities);
+        // A request is checked against one set of constraints.
+        if let (Some(checked), Some(unchecked)) = (&own.constraints, &limit.constraints)
+            && checked != unchecked
+        {
+            capabilities = capabilities.without(unchecked.withheld());
+        }
+        Some(Granted {
+            capabilities,
+            constraints: own.constraints.clone().or_else(|| limit.constraints.clone()),
+        })
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+    use crate::policy::{Capability, Policy};
+
+    #[test]
+    fn keeps_the_restrictions_of_a_policy_and_none_of_its_grants() {
+        let own = Policy::parse(r#"path "shop/*" { capabilities = ["read", "update"] }"#).unwrap();
+        let mixed = r#"
+            path "prod/*" { capabilities = ["read"] }
+            path "shop/cards" { capabilities = ["deny"] }
+            path "shop/orders" { capabilities = ["read", "delete"] }
+            path "shop/flags" {
+                capabilities = ["read", "update"]
+                denied_parameters = { "all" = [] }
+            }
+            path "shop/{{identity.entity.name}}/key" { capabilities = ["deny"] }"#;
+        let former = Arc::new(Acl::compile(&[], &[&own, &Policy::parse(mixed).unwrap()]));
+        let limited = Arc::new(Acl::compile(&[], &[&own]).limited_by(Arc::clone(&former)));
+        assert_eq!(limited.capabilities("prod/db"), ["deny"]);
+        assert_eq!(limited.capabilities("shop/cards"), ["deny"]);
+        assert_eq!(limited.capabilities("shop/ada/key"), ["deny"]);
+        assert_eq!(limited.capabilities("shop/orders"), ["read"]);
+        assert_eq!(limited.capabilities("shop/db"), ["read", "update"]);
+        assert!(!limited.permits("shop/flags", Capability::Update) && !limited.exceeds(&former));
+        assert!(Arc::clone(&limited).for_request("shop/flags", |_| false).is_err());
+        assert!(
+            limited.for_request("shop/flags", |_| true).unwrap().permits("shop/flags", Capability::Update)
+        );
+    }
+}
