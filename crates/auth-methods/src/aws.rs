@@ -90,14 +90,55 @@ impl Method for AwsMethod {
     ) -> BoxFuture<'a, Result<(), AuthError>> {
         Box::pin(async move {
             let ClusterSetting::MethodRole(stored) = role else { return Err(AuthError::undeclared()) };
-            let principal = grant.metadata.get(PRINCIPAL_KEY).and_then(Principal::parse);
-            let recorded = principal.zip(grant.metadata.get(UNIQUE_ID_KEY));
-            let (principal, id) =
-                recorded.ok_or_else(|| AuthError::internal("an AWS login has no principal"))?;
+            let (principal, id) = principal_of(grant)?;
             let role: Role = row::decode(&stored.data)?;
             self.check_bound(host, &role, &principal, id).await
         })
     }
+
+    fn newly_refuses(
+        &self,
+        _: &dyn Host,
+        old: &ClusterSetting,
+        new: &ClusterSetting,
+        grant: &TokenGrant,
+    ) -> Result<Option<String>, AuthError> {
+        let (ClusterSetting::MethodRole(old), ClusterSetting::MethodRole(new)) = (old, new) else {
+            return Ok(None);
+        };
+        let (old, new): (Role, Role) = (row::decode(&old.data)?, row::decode(&new.data)?);
+        let (principal, id) = principal_of(grant)?;
+        if is_bound(&new, &principal, id) {
+            return Ok(None);
+        }
+        let has_lost_path = path_prefixes(&old, &principal).iter().any(|path| !has_wildcard(&new, path));
+        Ok((is_bound(&old, &principal, id) || has_lost_path)
+            .then(|| format!("bound_iam_principal_arn has lost an entry that covers {principal}")))
+    }
+}
+
+/// Returns the principal of a login, and its unique ID.
+fn principal_of(grant: &TokenGrant) -> Result<(Principal, &str), AuthError> {
+    let principal = grant.metadata.get(PRINCIPAL_KEY).and_then(Principal::parse);
+    principal
+        .zip(grant.metadata.get(UNIQUE_ID_KEY))
+        .ok_or_else(|| AuthError::internal("an AWS login has no principal"))
+}
+
+/// Whether the role admits the principal whatever its path.
+fn is_bound(role: &Role, principal: &Principal, unique_id: &str) -> bool {
+    role.ids_of(principal).any(|id| id.is_none_or(|id| id == unique_id))
+        || has_wildcard(role, &principal.known_prefix())
+}
+
+fn has_wildcard(role: &Role, arn: &str) -> bool {
+    role.prefixes().any(|prefix| arn.starts_with(prefix))
+}
+
+/// Returns the wildcards that depend on the principal's path, which STS omits for an IAM role.
+fn path_prefixes<'a>(role: &'a Role, principal: &Principal) -> Vec<&'a str> {
+    let known = principal.known_prefix();
+    role.prefixes().filter(|prefix| principal.is_role() && prefix.starts_with(&known)).collect()
 }
 
 impl AwsMethod {
@@ -113,20 +154,13 @@ impl AwsMethod {
         principal: &Principal,
         unique_id: &str,
     ) -> Result<(), AuthError> {
-        let pinned: Vec<_> = role.ids_of(principal).collect();
-        if pinned.iter().any(|id| id.is_none_or(|id| id == unique_id)) {
-            return Ok(());
-        }
-        // STS omits the path of a role, so IAM is asked if a wildcard depends on it.
-        let known = principal.known_prefix();
-        let has_wildcard = |arn: &str| role.prefixes().any(|prefix| arn.starts_with(prefix));
-        let needs_path = principal.is_role() && role.prefixes().any(|prefix| prefix.starts_with(&known));
-        if has_wildcard(&known)
-            || (needs_path && has_wildcard(&self.calls.full_arn(host, principal, unique_id).await?))
+        if is_bound(role, principal, unique_id)
+            || (!path_prefixes(role, principal).is_empty()
+                && has_wildcard(role, &self.calls.full_arn(host, principal, unique_id).await?))
         {
             return Ok(());
         }
-        let reason = match pinned.is_empty() {
+        let reason = match role.ids_of(principal).next().is_none() {
             true => format!("{principal} is not in the role's bound_iam_principal_arn"),
             false => format!(
                 "{principal} was recreated since it was bound; write the role's bound_iam_principal_arn again"

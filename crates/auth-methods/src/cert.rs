@@ -110,6 +110,40 @@ impl Method for CertificateMethod {
             Ok(())
         })
     }
+
+    fn newly_refuses(
+        &self,
+        host: &dyn Host,
+        old: &ClusterSetting,
+        new: &ClusterSetting,
+        _: &TokenGrant,
+    ) -> Result<Option<String>, AuthError> {
+        let (ClusterSetting::CertificateRole(old), ClusterSetting::CertificateRole(new)) = (old, new) else {
+            return Ok(None);
+        };
+        let config = host.setting::<CertificateConfig>(&AuthName::default())?;
+        let is_checked = config.is_none_or(|config| !config.disables_binding);
+        // A token does not record its certificate.
+        Ok((is_checked && may_admit_fewer(old, new))
+            .then(|| "any whose certificate the role no longer admits".to_owned()))
+    }
+}
+
+/// Whether the role has lost a trusted certificate or an allowed name, or has gained a constraint.
+fn may_admit_fewer(old: &CertificateRole, new: &CertificateRole) -> bool {
+    let is_narrower = |(old, new): (&Vec<String>, &Vec<String>)| {
+        !new.is_empty() && (old.is_empty() || old.iter().any(|name| !new.contains(name)))
+    };
+    let names = [
+        (&old.common_names, &new.common_names),
+        (&old.dns_names, &new.dns_names),
+        (&old.email_addresses, &new.email_addresses),
+        (&old.uris, &new.uris),
+        (&old.organizational_units, &new.organizational_units),
+    ];
+    let trusted = trusted_certificates(new).unwrap_or_default();
+    names.into_iter().any(is_narrower)
+        || trusted_certificates(old).unwrap_or_default().iter().any(|former| !trusted.contains(former))
 }
 
 fn revoked_error() -> AuthError {

@@ -92,11 +92,24 @@ impl Method for KubernetesMethod {
     ) -> BoxFuture<'a, Result<(), AuthError>> {
         Box::pin(async move {
             let ClusterSetting::KubernetesRole(role) = role else { return Err(AuthError::undeclared()) };
-            let value = |key| grant.metadata.get(key).unwrap_or_default();
-            Account { namespace: value("service_account_namespace"), name: value("service_account_name") }
-                .check(role)
-                .map(drop)
+            Account::of_token(grant).check(role).map(drop)
         })
+    }
+
+    fn newly_refuses(
+        &self,
+        _: &dyn Host,
+        old: &ClusterSetting,
+        new: &ClusterSetting,
+        grant: &TokenGrant,
+    ) -> Result<Option<String>, AuthError> {
+        let (ClusterSetting::KubernetesRole(old), ClusterSetting::KubernetesRole(new)) = (old, new) else {
+            return Ok(None);
+        };
+        let account = Account::of_token(grant);
+        Ok((account.check(old).is_ok() && account.check(new).is_err()).then(|| {
+            format!("the role no longer admits the service account {}/{}", account.namespace, account.name)
+        }))
     }
 }
 
@@ -108,6 +121,11 @@ struct Account<'a> {
 }
 
 impl Account<'_> {
+    fn of_token(grant: &TokenGrant) -> Account<'_> {
+        let value = |key| grant.metadata.get(key).unwrap_or_default();
+        Account { namespace: value("service_account_namespace"), name: value("service_account_name") }
+    }
+
     /// Parses `system:serviceaccount:NAMESPACE:NAME`.
     fn parse(user: &str) -> Option<Account<'_>> {
         let (namespace, name) = user.strip_prefix(ACCOUNT_PREFIX)?.split_once(':')?;

@@ -126,7 +126,7 @@ pub trait Method: Send + Sync + 'static {
         false
     }
 
-    /// Refuses a renewal with [`AuthError::NotAdmitted`]. The host checks that the role still grants the same rights.
+    /// Refuses a renewal with [`AuthError::NotAdmitted`]. The host checks the token's roles and policies.
     fn check_renewal<'a>(
         &'a self,
         _: &'a dyn Host,
@@ -135,6 +135,18 @@ pub trait Method: Send + Sync + 'static {
         _: &'a PresentedCertificates,
     ) -> BoxFuture<'a, Result<(), AuthError>> {
         Box::pin(async { Ok(()) })
+    }
+
+    /// Returns why [`Method::check_renewal`] will or may refuse a token whose role has changed from `old` to `new`. It gives
+    /// the writer a warning, so neither the client nor the provider is asked.
+    fn newly_refuses(
+        &self,
+        _: &dyn Host,
+        _old: &ClusterSetting,
+        _new: &ClusterSetting,
+        _: &TokenGrant,
+    ) -> Result<Option<String>, AuthError> {
+        Ok(None)
     }
 
     /// Returns what a login would give the same client now, if the method can find out without their credential. Refuses an

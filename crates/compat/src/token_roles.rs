@@ -130,18 +130,25 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
         call.audit.set_success_status(200);
     }
     api.cluster_settings.write(&permit, &mut call.audit, change).await?;
-    if let Some(former) = former.into_inner().flatten()
-        && let Some(warning) =
-            Box::pin(api.service_tokens.stopped_renewals(permit.target().name(), &former)).await
-    {
-        if auth::is_go_client(call) {
-            call.audit.set_success_status(200);
-            warnings.push(warning);
-        } else {
-            request::notify(warning);
-        }
-    }
+    warnings.extend(warn_of_renewals(api, call, permit.target().name(), former.into_inner().flatten()).await);
     Ok(Reply::no_content().with_warnings(warnings).with_warnings(kept.into_inner().unwrap_or_default()))
+}
+
+/// Tells the caller if replacing or deleting `former` has stopped renewals. Returns the warning if it belongs in the body.
+async fn warn_of_renewals(
+    api: &VaultApi,
+    call: &mut Call,
+    name: &AuthName,
+    former: Option<TokenRole>,
+) -> Option<String> {
+    let former = former?;
+    let warning = Box::pin(api.service_tokens.stopped_renewals(name, &former)).await?;
+    if !auth::is_go_client(call) {
+        request::notify(warning);
+        return None;
+    }
+    call.audit.set_success_status(200);
+    Some(warning)
 }
 
 /// Leaves out the durations, for which Vault ignores `null` too.
@@ -155,8 +162,10 @@ fn null_warnings(fields: &Fields<'_>, role: TokenRole) -> Vec<String> {
 
 pub(crate) async fn delete(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let permit = call.principal()?.permit(DeleteSetting(role_name(call)?))?;
+    let name = permit.target().name();
+    let former = api.service_tokens.token_role(name);
     api.cluster_settings.delete(&permit, &mut call.audit).await?;
-    Ok(Reply::no_content())
+    Ok(Reply::no_content().with_warnings(warn_of_renewals(api, call, name, former).await))
 }
 
 fn role_name(call: &Call) -> Result<SettingName<TokenRole>, RequestError> {

@@ -153,6 +153,9 @@ impl AccessReview {
             reasons.extend(found.into_iter().map(reason));
         }
         reasons.extend(self.preview_reason(rights, question)?);
+        if !is_allowed {
+            reasons.extend(self.lapsed_restriction(rights, question)?);
+        }
         let is_default = || {
             question.decide(&Arc::new(Acl::compile(&[], &[&Policy::built_in_default()]))) != Decision::Denied
         };
@@ -183,6 +186,19 @@ impl AccessReview {
             reasons.push(Reason::new(Verdict::Note, format!("only from {}", addresses.join(", "))));
         }
         Ok(reasons)
+    }
+
+    /// Returns a reason if only the policies of a lapsed group refuse the operation.
+    fn lapsed_restriction(&self, rights: &Rights, question: &Question) -> Result<Option<Reason>, AppError> {
+        let member =
+            rights.entity.as_deref().filter(|resolved| resolved.entity.lapsed_groups().next().is_some());
+        let Some(mut resolved) = member.cloned() else { return Ok(None) };
+        resolved.entity.aliases.iter_mut().for_each(|alias| alias.lapsed_groups = None);
+        let without = self.acl(&Rights { entity: Some(Arc::new(resolved)), ..rights.clone() })?;
+        let text = "a group whose membership has lapsed still restricts this; `group edit --remove-member` ends that";
+        Ok(without
+            .filter(|acl| question.decide(acl) != Decision::Denied)
+            .map(|_| Reason::new(Verdict::Denies, text)))
     }
 
     /// `deciding` has the rules that apply once all roles and policies are combined.
@@ -295,6 +311,7 @@ pub(super) fn alone(grant: &Grant, rights: &Rights) -> Rights {
     let entity = rights.entity.as_deref().cloned().map(|mut resolved| {
         for identity in [&mut resolved.entity].into_iter().chain(&mut resolved.groups) {
             (identity.policies, identity.roles) = (PolicyNames::default(), None);
+            identity.aliases.iter_mut().for_each(|alias| alias.lapsed_groups = None);
         }
         Arc::new(resolved)
     });

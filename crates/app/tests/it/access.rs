@@ -2,3 +2,4 @@
 
 mod logins;
 mod stale_tokens;
+mod upgraded_links;

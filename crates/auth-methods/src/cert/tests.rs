@@ -86,6 +86,21 @@ fn accepts_only_clients_of_trusted_ca() {
 }
 
 #[test]
+fn notices_a_role_that_may_admit_fewer_clients() {
+    let (own, other) = (test_ca(), test_ca());
+    let both = CertificateRole { certificate_pem: format!("{}{}", own.pem, other.pem), ..own.role() };
+    let named = |names: &[&str]| CertificateRole {
+        dns_names: names.iter().map(|name| (*name).to_owned()).collect(),
+        ..own.role()
+    };
+    for (wide, narrow) in
+        [(both, own.role()), (own.role(), named(&["a"])), (named(&["a", "b"]), named(&["a"]))]
+    {
+        assert!(may_admit_fewer(&wide, &narrow) && !may_admit_fewer(&narrow, &wide));
+    }
+}
+
+#[test]
 fn accepts_only_pinned_certificate() {
     let client =
         CertificateParams::clone(&params("client")).self_signed(&KeyPair::generate().unwrap()).unwrap();

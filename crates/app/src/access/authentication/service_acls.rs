@@ -118,7 +118,7 @@ impl ServiceAcls {
         self.filled(Names::new(policies, roles, entity), entity, view, grants)
     }
 
-    /// Keeps those policies of the entity's lapsed groups that restrict the token, so that waiting never widens access.
+    /// Keeps the restrictions of the entity's lapsed groups, so that waiting never widens access.
     fn filled(
         &self,
         names: Names,
@@ -133,25 +133,11 @@ impl ServiceAcls {
             return Ok(None);
         };
         lapsed.retain(|name| names.all_policies().all(|held| held != name));
-        let with = |kept: &[PolicyName]| {
-            let mut names = names.clone();
-            names.identity_policies.extend_from_slice(kept);
-            self.exactly(names, entity, view, grants)
-        };
-        let Some(former) = with(&lapsed)? else { return Ok(None) };
-        let widens = |kept: &[PolicyName]| with(kept).map(|acl| acl.is_none_or(|acl| acl.exceeds(&former)));
-        if !widens(&[])? {
-            return with(&[]);
-        }
-        // A policy that only narrows another can go once that one has gone, so there are two passes.
-        let mut kept = lapsed.clone();
-        for candidate in lapsed.iter().chain(&lapsed) {
-            let fewer = Vec::from_iter(kept.iter().filter(|name| *name != candidate).cloned());
-            if !widens(&fewer)? {
-                kept = fewer;
-            }
-        }
-        with(&kept)
+        let mut former = names.clone();
+        former.identity_policies.extend(lapsed);
+        let own = self.exactly(names, entity, view, grants)?;
+        let former = self.exactly(former, entity, view, grants)?;
+        Ok(own.zip(former).map(|(own, former)| Arc::new(own.limited_by(former))))
     }
 
     fn exactly(

@@ -54,7 +54,6 @@ pub(crate) struct EntityLogin<'a> {
     started_at: Option<Timestamp>,
     /// From the directories of the entity's other logins.
     answers: Vec<DirectoryAnswer>,
-    joining: Joining,
 }
 
 /// The fields of an alias that each login sets.
@@ -109,12 +108,11 @@ impl<'a> EntityLogin<'a> {
             first_seen: None,
             started_at: None,
             answers: Vec::new(),
-            joining: Joining::Forbidden,
         })
     }
 
-    pub(crate) fn with_answers(self, answers: Vec<DirectoryAnswer>, joining: Joining) -> EntityLogin<'a> {
-        EntityLogin { answers, joining, ..self }
+    pub(crate) fn with_answers(self, answers: Vec<DirectoryAnswer>) -> EntityLogin<'a> {
+        EntityLogin { answers, ..self }
     }
 
     /// Returns the entity, and the change to commit with the token. A repeated login usually has no change. There is no
@@ -142,7 +140,7 @@ impl<'a> EntityLogin<'a> {
             draft.reader.confirm(&mut entity, self.mount_accessor.as_str(), started_at)?;
         }
         for answer in &self.answers {
-            draft.reader.apply_answer(&mut entity, answer, self.joining, started_at)?;
+            draft.reader.apply_answer(&mut entity, answer, Joining::Allowed, started_at)?;
         }
         if entity.is_linked() {
             draft.reader.lapse_overdue(&mut entity, draft.now)?;

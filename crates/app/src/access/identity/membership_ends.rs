@@ -87,10 +87,15 @@ impl MembershipEnds {
             let next = endings.first().map(|next| Duration::from_millis(next.ends_at.ms_since(now)));
             return Ok(next.unwrap_or(IDLE_DELAY));
         }
+        // An entity that cannot be written must not keep the others in their groups.
+        let mut result = Ok(());
         for id in due.into_iter().take(ROUND_ENTITIES_MAX) {
-            self.lapse(id).await?;
+            result = result.and(self.lapse(id).await);
+            if !replica.is_leader() {
+                break;
+            }
         }
-        Ok(Duration::ZERO)
+        result.map(|()| Duration::ZERO)
     }
 
     async fn lapse(&self, id: IdentityId) -> Result<(), AppError> {

@@ -122,7 +122,7 @@ impl<'a> IdentityReader<'a> {
     }
 
     /// Returns those of `groups` that have not been deleted.
-    pub(super) fn existing_groups(
+    pub(crate) fn existing_groups(
         &self,
         groups: &BTreeSet<IdentityId>,
     ) -> Result<BTreeSet<IdentityId>, StateFault> {

@@ -24,7 +24,7 @@ use hyperion_vault_core::token_limits::{
 use zeroize::Zeroizing;
 
 use super::{LoginError, Logins, MountedAuthMethod, Origin};
-use crate::access::identity::{EntityLogin, IdentityReader, LoginAlias, entity_disabled};
+use crate::access::identity::{DirectoryAnswer, EntityLogin, IdentityReader, LoginAlias, entity_disabled};
 use crate::access::service_tokens::{IssuedServiceToken, signed_issue};
 use crate::access::token_source;
 use crate::access::tokens::marked_token;
@@ -55,8 +55,9 @@ impl Logins {
         audit: &mut AuditContext,
     ) -> Result<IssuedServiceToken, LoginError> {
         check_address(&verified, origin.client)?;
-        self.enforce_mfa(mounted, origin, &verified, audit).await?;
-        self.issue_token(mounted, origin, verified, audit).await
+        let linked = self.ask_at_login(mounted, &verified).await?;
+        self.enforce_mfa(mounted, origin, (&verified, &linked.joined), audit).await?;
+        self.issue_token(mounted, origin, verified, linked.answers, audit).await
     }
 
     /// Issues a token atomically. The caller has checked the address and any second factor.
@@ -65,9 +66,9 @@ impl Logins {
         mounted: &MountedAuthMethod,
         origin: Origin<'_>,
         mut verified: Verified,
+        answers: Vec<DirectoryAnswer>,
         audit: &mut AuditContext,
     ) -> Result<IssuedServiceToken, LoginError> {
-        let (answers, joining) = self.ask_at_login(mounted, &verified).await?;
         let mut groups = None;
         if let Some(names) = &verified.groups {
             let (token, memberships) = self.with_groups(mounted, verified.token, names)?;
@@ -98,8 +99,7 @@ impl Logins {
         let mapped = groups.as_ref().map_or(&[][..], |groups| &groups.mapped);
         let alias = login_alias(mounted, &verified);
         let command = |issue| login_command(mounted, &verified, issue);
-        let login = EntityLogin::new(&alias, mounted.mount(), &grant.metadata, mapped)?
-            .with_answers(answers, joining);
+        let login = EntityLogin::new(&alias, mounted.mount(), &grant.metadata, mapped)?.with_answers(answers);
         match self.commit_login(mounted, login, &grant, audit, command).await {
             Ok(Effect::ServiceToken(row)) => Ok(IssuedServiceToken { token, row: *row, warnings }),
             Ok(_) => Err(AppError::internal("unexpected result from login command").into()),

@@ -2,58 +2,43 @@
 
 use hyperion_vault_auth::{Occasion, UNREADABLE_ACCOUNT, Verified};
 use hyperion_vault_core::auth::UserMapping;
-use hyperion_vault_core::identity::{Alias, CONFIRMED_GROUPS_SINCE, Identity};
+use hyperion_vault_core::identity::{Alias, CONFIRMED_GROUPS_SINCE, Identity, IdentityId};
 use hyperion_vault_core::policy::fold_case;
 use hyperion_vault_core::state::table::meta;
 
 use super::accounts::{Lookup, link_of, metadata_of};
 use super::issue::login_alias;
 use super::{LoginError, Logins, MountedAuthMethod};
-use crate::access::identity::{
-    AccountState, Certainty, DirectoryAnswer, EntityLogin, IdentityReader, Joining,
-};
+use crate::access::identity::{AccountState, Certainty, DirectoryAnswer, IdentityReader, Joining};
 use crate::error::AppError;
 
+/// What a client's other directories say at a login.
+#[derive(Default)]
+pub(super) struct LinkedGroups {
+    pub answers: Vec<DirectoryAnswer>,
+    /// The groups that the login will join. Their MFA enforcements apply to it.
+    pub joined: Vec<IdentityId>,
+}
+
 impl Logins {
-    /// Returns what the client's other directories say, and whether this login may join their groups. It may not if one of
-    /// them requires a second factor that the login was not asked for.
     pub(super) async fn ask_at_login(
         &self,
         mounted: &MountedAuthMethod,
         verified: &Verified,
-    ) -> Result<(Vec<DirectoryAnswer>, Joining), AppError> {
+    ) -> Result<LinkedGroups, AppError> {
         let own =
             link_of(mounted, verified).own(&IdentityReader::caching(&self.replica.view(), &self.grants))?;
-        let Some(own) = own.filter(|own| own.stored.identity.is_linked()) else {
-            return Ok((Vec::new(), Joining::Forbidden));
+        let Some(entity) = own.map(|own| own.stored.identity).filter(Identity::is_linked) else {
+            return Ok(LinkedGroups::default());
         };
-        let answers = Box::pin(self.ask_linked_directories(mounted, &own.stored.identity)).await?;
+        let answers = Box::pin(self.ask_linked_directories(mounted, &entity)).await?;
         let view = self.replica.view();
         let reader = IdentityReader::caching(&view, &self.grants);
-        let now = self.replica.now(&view)?;
-        let alias = login_alias(mounted, verified);
-        let login = EntityLogin::new(&alias, mounted.mount(), &metadata_of(verified)?, &[])?;
-        let checked = login.preview(reader, &*self.entropy, now)?;
-        let mut joined = checked.clone();
+        let mut after = entity.clone();
         for answer in &answers {
-            reader.apply_answer(&mut joined, answer, Joining::Allowed, now)?;
+            reader.apply_answer(&mut after, answer, Joining::Allowed, self.replica.now(&view)?)?;
         }
-        let needs_code = self.adds_mfa(reader, mounted, &checked, &joined)?;
-        Ok((answers, if needs_code { Joining::Forbidden } else { Joining::Allowed }))
-    }
-
-    /// Whether a login would meet an MFA enforcement as `after` that it does not meet as `before`.
-    pub(super) fn adds_mfa(
-        &self,
-        reader: IdentityReader<'_>,
-        mounted: &MountedAuthMethod,
-        before: &Identity,
-        after: &Identity,
-    ) -> Result<bool, AppError> {
-        let config = self.mfa_config()?;
-        let met = config.constraints(mounted.mount(), before, &reader)?;
-        let needed = config.constraints(mounted.mount(), after, &reader)?;
-        Ok(needed.keys().any(|name| !met.contains_key(name)))
+        Ok(LinkedGroups { answers, joined: after.groups.difference(&entity.groups).copied().collect() })
     }
 
     /// Omits the directories that cannot be asked. Their groups last until the end of their last confirmation.

@@ -81,12 +81,7 @@ impl Logins {
             }
             (Purpose::Setting(_) | Purpose::Transition, Verb::Delete) => {
                 meter::charge_path(|| permit.path())?;
-                self.settings.check_row_manageable((mount, kind, name), entry.caller)?;
-                match route.purpose {
-                    Purpose::Transition => self.settings.end_transition(mount, audit).await?,
-                    _ => self.settings.end_fallback((mount, kind, name), audit).await?,
-                }
-                self.settings.remove(mount, kind, name, audit).await?;
+                self.delete_row(route.purpose, (mount, kind, name), entry.caller, audit).await?;
                 let warning = self.warn_of_renewals((entry.mounted, kind, name), &former, mode, audit).await;
                 return Ok((Response::Empty, Vec::from_iter(warning)));
             }
@@ -105,16 +100,47 @@ impl Logins {
         let declared = method.declaration().fields_of(route);
         let fields = &nulls::clear(fields.clone(), declared);
         self.replica.require_field_levels(declared, fields).await?;
-        let host = MountHost::new(self, mount);
         let key = (mount, kind, name);
         let mut target =
             RouteTarget { logins: self, permit, route, declared, key, fields, mode, audit, warnings };
+        let response = self.run_route((method, entry.mounted), &mut target).await?;
+        let RouteTarget { audit, mut warnings, .. } = target;
+        if verb != Verb::Read && matches!(route.purpose, Purpose::Setting(_)) {
+            warnings.extend(self.warn_of_renewals((entry.mounted, kind, name), &former, mode, audit).await);
+        }
+        Ok((response, warnings))
+    }
+
+    async fn delete_row(
+        &self,
+        purpose: Purpose,
+        (mount, kind, name): (&AuthName, SettingKind, &AuthName),
+        caller: &Principal,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        self.settings.check_row_manageable((mount, kind, name), caller)?;
+        match purpose {
+            Purpose::Transition => self.settings.end_transition(mount, audit).await?,
+            _ => self.settings.end_fallback((mount, kind, name), audit).await?,
+        }
+        self.settings.remove(mount, kind, name, audit).await?;
+        Ok(())
+    }
+
+    /// Calls the route's handler, and warns of the values that a `null` has left in place.
+    async fn run_route(
+        &self,
+        (method, mounted): (&dyn Method, &MountedAuthMethod),
+        target: &mut RouteTarget<'_>,
+    ) -> Result<Response, AppError> {
+        let RouteTarget { route, declared, key: (mount, _, name), fields, mode, .. } = *target;
+        let host = MountHost::new(self, mount);
         let mut request =
-            Request { route, name, fields, is_form: mode == Mode::Form, host: &host, target: &mut target };
-        let before = self.record_for_nulls((method, entry.mounted), &mut request).await;
-        let response = self.handle_route((method, entry.mounted), &mut request).await?;
+            Request { route, name, fields, is_form: mode == Mode::Form, host: &host, target: &mut *target };
+        let before = self.record_for_nulls((method, mounted), &mut request).await;
+        let response = self.handle_route((method, mounted), &mut request).await?;
         if let Some(before) = before
-            && let Some(after) = self.record_for_nulls((method, entry.mounted), &mut request).await
+            && let Some(after) = self.record_for_nulls((method, mounted), &mut request).await
         {
             target.warnings.extend(nulls::kept_warnings(
                 fields,
@@ -122,11 +148,7 @@ impl Logins {
                 [before.as_slice(), after.as_slice()],
             ));
         }
-        let RouteTarget { audit, mut warnings, .. } = target;
-        if verb != Verb::Read && matches!(route.purpose, Purpose::Setting(_)) {
-            warnings.extend(self.warn_of_renewals((entry.mounted, kind, name), &former, mode, audit).await);
-        }
-        Ok((response, warnings))
+        Ok(response)
     }
 
     /// Tells the caller if a write has stopped renewals. Returns the warning if it belongs in the response.

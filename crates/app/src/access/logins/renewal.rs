@@ -24,7 +24,6 @@ use crate::access::service_tokens::renewal_refused;
 use crate::cluster_settings::ClusterSettings;
 use crate::error::AppError;
 use comparison::RightsChange;
-use groups::Rechecked;
 
 impl Logins {
     /// Returns the current limits of the mount and of the role or user that issued a login token, and the most time that
@@ -94,15 +93,7 @@ impl Logins {
     ) -> Result<Standing, AppError> {
         let verified = self.with_user_mapping(mounted, verified)?;
         let standing = Standing::after(self.compare_with_directory(mounted, &verified, grant)?.as_ref());
-        let view = self.replica.view();
-        let reader = IdentityReader::caching(&view, &self.grants);
-        let rechecked = Rechecked { mounted, grant, own: Some(&verified), linked: &[] };
-        let groups = self.group_changes(&rechecked, reader, self.replica.now(&view)?)?;
-        Ok(match standing {
-            _ if groups.has_left => Standing::Refused,
-            Standing::Confirmed if groups.needs_login => Standing::Outdated,
-            standing => standing,
-        })
+        Ok(standing.max(self.standing_by_groups((mounted, grant), Some(&verified), &[])?))
     }
 }
 

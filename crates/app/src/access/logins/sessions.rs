@@ -17,15 +17,15 @@ const VERDICT_TTL: Seconds = Seconds::new(5);
 const RETRY_DELAY: Seconds = Seconds::new(60);
 const VERDICTS_MAX: usize = 10_000;
 
-/// How a login compares with the directory, or with the person's latest sign-on.
-#[derive(Clone, Copy, PartialEq, Eq)]
+/// How a login compares with the directory, or with the person's latest sign-on. The later variants take precedence.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Standing {
     Confirmed,
     /// A renewal would be refused, but the login has no rights that are known to be lost.
     Outdated,
-    Refused,
     /// The directory gives no verdict.
     Unknown,
+    Refused,
 }
 
 #[derive(Clone, Copy)]
@@ -33,6 +33,8 @@ struct Verdict {
     /// When the account was last known to be usable, or `None` if it is known not to be.
     usable_at: Option<Timestamp>,
     expires_at: Timestamp,
+    /// What the directories of the person's other logins have said, and when to ask them again.
+    linked: (Standing, Timestamp),
 }
 
 /// This node's latest verdicts, by the accessor of the login.
@@ -67,7 +69,11 @@ impl Logins {
         let verdict = match last.filter(|last| now < last.expires_at) {
             Some(verdict) => verdict,
             None => {
-                let standing = self.ask_about(login).await?;
+                let linked = match last.map(|last| last.linked).filter(|(_, until)| now < *until) {
+                    Some(linked) => linked,
+                    None => self.ask_linked_about(login, now).await?,
+                };
+                let standing = self.ask_about(login).await?.max(linked.0);
                 let usable_at = match standing {
                     Standing::Confirmed => Some(now),
                     Standing::Refused => None,
@@ -76,12 +82,32 @@ impl Logins {
                     }
                 };
                 let ttl = if standing == Standing::Unknown { RETRY_DELAY } else { VERDICT_TTL };
-                let verdict = Verdict { usable_at, expires_at: now.plus(ttl) };
+                let verdict = Verdict { usable_at, expires_at: now.plus(ttl), linked };
                 self.sessions.insert(login.accessor, verdict, now);
                 verdict
             }
         };
         Ok(verdict.usable_at.is_some_and(|at| now < at.plus(LOGIN_TTL_DEFAULT)))
+    }
+
+    /// A linked directory that gives no answer ends no session, because its groups have an end of their own.
+    async fn ask_linked_about(
+        &self,
+        login: &TokenGrant,
+        now: Timestamp,
+    ) -> Result<(Standing, Timestamp), AppError> {
+        let unanswered = (Standing::Confirmed, now.plus(RETRY_DELAY));
+        let mounted = login_mount(login).map(|mount| self.mounted(mount.as_str())).transpose()?.flatten();
+        let Some(mounted) = mounted else { return Ok(unanswered) };
+        let answers = self.ask_about_holder(&mounted, login).await?;
+        if answers.is_empty() {
+            return Ok(unanswered);
+        }
+        let standing = match self.standing_by_groups((&mounted, login), None, &answers) {
+            Err(AppError::Invalid(_)) => Standing::Refused,
+            other => other?,
+        };
+        Ok((standing, now.plus(VERDICT_TTL)))
     }
 
     async fn ask_about(&self, login: &TokenGrant) -> Result<Standing, AppError> {

@@ -121,15 +121,15 @@ fn current_token_source(
         ));
     };
     let role = settings.find::<TokenRole>(&auth_name(TOKEN_MOUNT)?, name)?;
-    let role = role.ok_or_else(|| renewal_refused("its token role no longer exists"))?;
-    if let Some(reason) = token_role_refusal(&role, grant) {
+    if let Some(reason) = token_role_refusal(role.as_ref(), grant) {
         return Err(renewal_refused(reason));
     }
-    Ok((mount, TokenSettings { ttl: grant.ttl, ..role.token }))
+    Ok((mount, TokenSettings { ttl: grant.ttl, ..role.unwrap_or_default().token }))
 }
 
 /// Returns why a token role does not let one of its tokens be renewed.
-pub(super) fn token_role_refusal(role: &TokenRole, grant: &TokenGrant) -> Option<String> {
+pub(super) fn token_role_refusal(role: Option<&TokenRole>, grant: &TokenGrant) -> Option<String> {
+    let Some(role) = role else { return Some("its token role no longer exists".to_owned()) };
     if !role.is_renewable {
         return Some("its token role is not renewable".to_owned());
     }

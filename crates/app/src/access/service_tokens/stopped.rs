@@ -67,16 +67,27 @@ fn sample(groups: &TokenGroups, is_selected: &dyn Fn(&TokenProfile) -> bool) -> 
 }
 
 impl ServiceTokens {
-    /// Returns a warning if a token role, which was `old`, has just stopped the renewal of a running token.
+    /// Returns the role to pass to [`ServiceTokens::stopped_renewals`] later. An unreadable one renews no token.
+    #[must_use]
+    pub fn token_role(&self, name: &AuthName) -> Option<TokenRole> {
+        self.settings.find(&auth_name(TOKEN_MOUNT).ok()?, name).ok()?
+    }
+
+    /// Returns a warning if a token role, which was `old`, has just stopped the renewal of a running token by its change or
+    /// deletion.
     pub async fn stopped_renewals(&self, name: &AuthName, old: &TokenRole) -> Option<String> {
-        let new = self.settings.find::<TokenRole>(&auth_name(TOKEN_MOUNT).ok()?, name).ok()??;
+        let new = self.token_role(name);
         let path = format!("auth/{TOKEN_MOUNT}/create/{name}");
         let has_role = |token: &TokenProfile| token.path.as_str().starts_with(&path);
         let check = |grant: &TokenGrant| {
             let was_renewable =
-                grant.token_role.as_ref() == Some(name) && token_role_refusal(old, grant).is_none();
-            Ok(token_role_refusal(&new, grant).filter(|_| was_renewable))
+                grant.token_role.as_ref() == Some(name) && token_role_refusal(Some(old), grant).is_none();
+            Ok(token_role_refusal(new.as_ref(), grant).filter(|_| was_renewable))
         };
-        if new == *old { None } else { warn_of_stopped_renewals(&self.replica, &has_role, &check).await }
+        if new.as_ref() == Some(old) {
+            None
+        } else {
+            warn_of_stopped_renewals(&self.replica, &has_role, &check).await
+        }
     }
 }

@@ -17,6 +17,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::Job;
 use hyperion_vault_app::keys::envelope::Envelopes;
 use hyperion_vault_app::ports::Consensus;
+use hyperion_vault_app::state::replica::request;
 use hyperion_vault_audit::Actor;
 use hyperion_vault_auth::{Credential, Response, SecretIdInput, Verb};
 use hyperion_vault_auth_methods::{
@@ -370,6 +371,16 @@ async fn reviews_bound_accounts_with_reviewer_token() {
     // Unbound accounts and malformed tokens are rejected without a review.
     assert!(login(account_token("other")).await.is_err() && login("no token".to_owned()).await.is_err());
     assert!(fixture.kubernetes.requests.lock().is_empty());
+
+    for (names, warns) in [("app,job", false), ("app", false), ("job", true), ("other", false)] {
+        let write = async {
+            request::set_basis(request::Basis::Current);
+            fixture.write("kubernetes/role/shop", json!({"bound_service_account_names": names})).await;
+            request::take_notices().concat()
+        };
+        let said = request::scope(write).await;
+        assert_eq!(said.contains("no longer admits the service account prod/app"), warns, "{names}: {said}");
+    }
 }
 
 /// An attacker with disk access copies their own password hash to another user.

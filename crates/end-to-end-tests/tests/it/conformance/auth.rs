@@ -215,6 +215,24 @@ async fn mfa_covers_every_auth_method() {
 }
 
 #[tokio::test]
+async fn narrowing_the_bindings_of_a_role_warns_of_stopped_renewals() {
+    for (kind, field, wider, narrower) in [
+        ("aws", "bound_iam_principal_arn", "arn:aws:iam::123456789012:*", "arn:aws:iam::123456789012:user/*"),
+        ("cert", "allowed_common_names", "", "other"),
+    ] {
+        let (sample, client) = Sample::start(kind, |_| {}).await;
+        let login = sample.log_in(&client, 200).await;
+        for (value, status) in [(wider, 200), (narrower, 400)] {
+            let write = sample.vault.admin(reqwest::Method::POST, &format!("/v1/{}", client.path));
+            let written = write.json(&json!({field: value})).send().await.unwrap();
+            assert_eq!(written.status(), 204, "{kind}");
+            assert_eq!(written.headers().contains_key("x-vault-notice"), status == 400, "{kind}: {value}");
+            sample.with_login(&login, "POST auth/token/renew-self", status).await;
+        }
+    }
+}
+
+#[tokio::test]
 async fn every_auth_method_moves() {
     for kind in kinds() {
         let (sample, client) = Sample::start(kind, |_| {}).await;

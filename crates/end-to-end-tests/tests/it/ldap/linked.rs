@@ -97,6 +97,22 @@ async fn a_linked_login_and_its_renewal_ask_the_directory() {
 }
 
 #[tokio::test]
+async fn a_check_asks_the_directory_of_a_linked_login() {
+    let (slapd, mount) = linked().await;
+    let check = "access check userpass/bob read /sys/policy";
+    token_with(&mount.vault, "policies", &[("sys/policy", "read")]).await;
+    mount.admin("POST auth/ldap/groups/payroll", json!({"policies": "policies"}), 204).await;
+    mount.cli(check, 4, "");
+    slapd.add_group("payroll", "bob");
+    mount.cli(check, 0, "their linked login ldap/bob");
+    slapd.change(&format!("cn=payroll,{GROUPS}"), "delete", "");
+    mount.cli(check, 4, "");
+    slapd.add_group("payroll", "bob");
+    mount.with_login(&mount.log_in("bob").await, "GET sys/policy", 200).await;
+    mount.with_login(&mount.with_password().await, "GET sys/policy", 403).await;
+}
+
+#[tokio::test]
 async fn a_linked_login_escapes_neither_a_restriction_nor_a_second_factor() {
     let (slapd, mount) = linked().await;
     mount.external_group("temps", "no-methods").await;
@@ -109,12 +125,26 @@ async fn a_linked_login_escapes_neither_a_restriction_nor_a_second_factor() {
     let group = mount.external_group("payroll", "policies").await;
     mount.require_mfa(json!({"identity_group_ids": [group]})).await;
     slapd.add_group("payroll", "bob");
-    mount.with_login(&mount.with_password().await, "GET sys/policy", 403).await;
+    let pending = mount.with_password().await;
+    let login = mount.validate(&pending, &mount.self_enroll(&pending, 200).await, 200).await["auth"].take();
+    mount.with_login(&login, "GET sys/policy", 200).await;
+    mount.renew(&login, 200).await;
 
     slapd.delete_user("bob");
-    let last = mount.with_password().await;
-    assert!(!mount.lists_mounts(&last).await);
-    mount.with_login(&last, METHODS, 403).await;
+    mount.renew(&login, 200).await;
+    assert!(!mount.lists_mounts(&login).await);
+    mount.with_login(&login, METHODS, 403).await;
+    assert!(mount.with_password().await["mfa_requirement"].is_object());
+}
+
+#[tokio::test]
+async fn a_linked_session_ends_with_a_group_and_a_new_one_works() {
+    let (slapd, mount) = linked().await;
+    let sign_in = async || mount.sign_in_at("userpass", "bob", "a-long-password").await;
+    let session = sign_in().await;
+    slapd.delete_user("bob");
+    assert!(!mount.is_signed_in(&session).await);
+    assert!(mount.is_signed_in(&sign_in().await).await);
 }
 
 #[tokio::test]
@@ -177,7 +207,8 @@ async fn an_issuers_groups_lapse_for_other_logins_and_keep_restricting_them() {
     let role =
         json!({"user_claim": "sub", "bound_subject": "bob", "groups_claim": "groups", "token_ttl": "720h"});
     mount.admin("POST auth/jwt/role/staff", role, 204).await;
-    mount.cli("group create audit --sso jwt --policy mounts --policy no-methods", 0, "created");
+    token_with(&mount.vault, "mixed", &[("sys/mounts", "read"), ("sys/auth", "deny")]).await;
+    mount.cli("group create audit --sso jwt --policy mixed", 0, "created");
     let credential = json!({"role": "staff", "jwt": issuer.sign(json!({"sub": "bob", "groups": ["audit"]}))});
     let own = send(&mount.vault, "", "POST auth/jwt/login", credential.clone(), 200).await["auth"].take();
     let other = mount.with_password().await;
@@ -191,6 +222,9 @@ async fn an_issuers_groups_lapse_for_other_logins_and_keep_restricting_them() {
     mount.reboot("+8d");
     wait_until("the membership lapses", async || !mount.lists_mounts(&other).await).await;
     mount.with_login(&other, METHODS, 403).await;
+    let report = mount.admin("GET admin/access?who=userpass/bob&name=sys/auth", NONE, 200).await;
+    mentions(&report, "membership has lapsed still restricts this");
+    assert!(!report.to_string().contains("denies sys/auth"), "{report}");
     assert!(mount.lists_mounts(&own).await, "the login that reported the group keeps it");
 
     send(&mount.vault, "", "POST auth/jwt/login", credential, 200).await;

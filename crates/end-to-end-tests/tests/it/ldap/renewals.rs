@@ -164,15 +164,19 @@ async fn only_a_login_with_an_expired_password_outlasts_its_expiry() {
 impl Mount {
     /// Returns the session's cookie.
     async fn sign_in(&self, name: &str) -> String {
+        self.sign_in_at("ldap", name, &format!("password-of-{name}")).await
+    }
+
+    pub(super) async fn sign_in_at(&self, method: &str, name: &str, password: &str) -> String {
         let base = format!("http://{}", self.vault.address());
-        let form = format!("with=password&method=ldap&username={name}&password=password-of-{name}");
+        let form = format!("with=password&method={method}&username={name}&password={password}");
         let request = browser().post(format!("{base}/ui/sign-in")).header("origin", &base).body(form);
         let response =
             request.header("content-type", "application/x-www-form-urlencoded").send().await.unwrap();
         response.headers()["set-cookie"].to_str().unwrap().split(';').next().unwrap().to_owned()
     }
 
-    async fn is_signed_in(&self, cookie: &str) -> bool {
+    pub(super) async fn is_signed_in(&self, cookie: &str) -> bool {
         let page = browser().get(format!("http://{}/ui/secrets/", self.vault.address()));
         page.header("cookie", cookie).send().await.unwrap().status() == 200
     }

@@ -71,10 +71,10 @@ async fn restricted_or_deleted_token_role_stops_renewals() {
         api.set(path, json!({"allowed_policies": "prod", "renewable": true})).await;
         let auth = api.auth("auth/token/create/job", json!({})).await;
         renew(&api, &auth, 200).await;
-        match method {
-            "POST" => stop_renewals(&api, path, change, "role").await,
-            _ => drop(api.send(ADMIN, method, path, change, 204).await),
-        }
+        let write = api.0.admin(method.parse().unwrap(), &format!("/v1/{path}")).json(&change);
+        let response = write.send().await.unwrap();
+        assert_eq!(response.status(), 204);
+        assert!(response.headers()["x-vault-notice"].to_str().unwrap().contains("stops the renewal"));
         renew(&api, &auth, 400).await;
     }
 }

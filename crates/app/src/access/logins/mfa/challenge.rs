@@ -24,7 +24,7 @@ use zeroize::Zeroizing;
 use super::config::Constraints;
 use super::key::Key;
 use super::{Config, Enrollment, Factors, TotpMethod, invalid};
-use crate::access::identity::{EntityLogin, IdentityReader, entity_disabled};
+use crate::access::identity::{DirectoryAnswer, EntityLogin, IdentityReader, entity_disabled};
 use crate::access::logins::issue::{login_alias, login_identity};
 use crate::access::logins::{LoginError, Logins, MountedAuthMethod, Origin};
 use crate::error::AppError;
@@ -82,6 +82,9 @@ pub(super) struct PendingLogin {
     user_mapping: Option<(AuthName, usize)>,
     #[n(11)]
     certificates: Option<Vec<GuardedBytes>>,
+    /// The groups that the client's other directories have newly reported.
+    #[n(12)]
+    joined: Option<Vec<IdentityId>>,
 }
 
 /// A pending login that is still valid.
@@ -157,17 +160,17 @@ impl Logins {
         &self,
         mounted: &MountedAuthMethod,
         origin: Origin<'_>,
-        verified: &Verified,
+        (verified, joined): (&Verified, &[IdentityId]),
         audit: &mut AuditContext,
     ) -> Result<(), LoginError> {
         let config = self.mfa_config()?;
         if !config.may_cover(mounted.mount())
-            || self.mfa_requirement(config, mounted, verified)?.constraints.is_empty()
+            || self.mfa_requirement(config, mounted, verified, joined)?.constraints.is_empty()
         {
             return Ok(());
         }
         // Boxed, so that it doesn't enlarge the future of every login.
-        let challenge = Box::pin(self.begin_challenge(mounted, origin, verified, audit)).await?;
+        let challenge = Box::pin(self.begin_challenge(mounted, origin, (verified, joined), audit)).await?;
         Err(LoginError::NeedsSecondFactor(challenge))
     }
 
@@ -180,7 +183,7 @@ impl Logins {
         let Some(mounted) = self.mounted(mount.as_str())? else { return Ok(false) };
         let verified =
             Verified { alias: Alias { name: alias.to_owned(), ..Alias::default() }, ..Verified::default() };
-        let requirement = self.mfa_requirement(self.mfa_config()?, &mounted, &verified)?;
+        let requirement = self.mfa_requirement(self.mfa_config()?, &mounted, &verified, &[])?;
         let factors = Factors::of(&requirement.entity)?;
         Ok(requirement.constraints.values().any(|any| factors.has_any(any)))
     }
@@ -194,7 +197,7 @@ impl Logins {
         &self,
         mounted: &MountedAuthMethod,
         origin: Origin<'_>,
-        verified: &Verified,
+        (verified, joined): (&Verified, &[IdentityId]),
         audit: &mut AuditContext,
     ) -> Result<Challenge, AppError> {
         let role_mac = self.role_mac(mounted, verified)?;
@@ -203,7 +206,7 @@ impl Logins {
         audit.actor(login_identity(mounted, verified).as_str());
         // An admin can enroll only an entity that exists.
         self.identities().create_for_login(&login_alias(mounted, verified), mounted.mount(), audit).await?;
-        let requirement = self.mfa_requirement(self.mfa_config()?, mounted, verified)?;
+        let requirement = self.mfa_requirement(self.mfa_config()?, mounted, verified, joined)?;
         admit(&requirement.entity, mounted, verified, audit)?;
         let pending = PendingLogin {
             id: IdentityId::from_bytes(self.random()),
@@ -218,6 +221,7 @@ impl Logins {
             account: verified.account.clone(),
             user_mapping: verified.user_mapping.clone(),
             certificates: verified.certificates.clone(),
+            joined: (!joined.is_empty()).then(|| joined.to_vec()),
         };
         let plaintext = Plaintext::from(minicbor::to_vec(&pending).map_err(AppError::internal)?);
         let sealed = self.grants.derive_code(KEY_CONTEXT)?.seal(self.random(), &plaintext);
@@ -234,7 +238,8 @@ impl Logins {
         let mounted = self.mounted(pending.mount.0.as_str())?;
         let mounted =
             mounted.filter(|mounted| mounted.mount().accessor == pending.mount.1).ok_or_else(ended)?;
-        let requirement = self.mfa_requirement(self.mfa_config()?, &mounted, &verified)?;
+        let joined = pending.joined.as_deref().unwrap_or_default();
+        let requirement = self.mfa_requirement(self.mfa_config()?, &mounted, &verified, joined)?;
         let left = pending.expires_at.since(self.replica.now(&self.replica.view())?);
         // A challenge with much more time left is from before a rewind.
         if !(1..=2 * CHALLENGE_TTL.get()).contains(&left.get())
@@ -249,19 +254,34 @@ impl Logins {
         Ok(Resumed { pending, mounted, verified, requirement })
     }
 
+    /// Asks the client's other directories again. The login ends if a group has brought a further enforcement while it waited.
+    pub(super) async fn ask_after_challenge(
+        &self,
+        login: &Resumed,
+    ) -> Result<Vec<DirectoryAnswer>, AppError> {
+        let Resumed { mounted, verified, requirement, .. } = login;
+        let linked = self.ask_at_login(mounted, verified).await?;
+        let needed = self.mfa_requirement(self.mfa_config()?, mounted, verified, &linked.joined)?.constraints;
+        let is_met = needed.keys().all(|name| requirement.constraints.contains_key(name));
+        if is_met { Ok(linked.answers) } else { Err(ended()) }
+    }
+
     fn mfa_requirement(
         &self,
         config: Config,
         mounted: &MountedAuthMethod,
         verified: &Verified,
+        joined: &[IdentityId],
     ) -> Result<Requirement, AppError> {
         let alias = login_alias(mounted, verified);
         let login = EntityLogin::new(&alias, mounted.mount(), &TokenMetadata::default(), &[])?;
         let view = self.replica.view();
         let reader = IdentityReader::new(&view, &self.grants);
         let entity = login.preview(reader, &*self.entropy, self.replica.now(&view)?)?;
+        let mut member = entity.clone();
+        member.groups.extend(joined);
         Ok(Requirement {
-            constraints: config.constraints(mounted.mount(), &entity, &reader)?,
+            constraints: config.constraints(mounted.mount(), &member, &reader)?,
             config,
             entity,
         })

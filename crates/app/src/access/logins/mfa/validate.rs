@@ -54,6 +54,7 @@ impl Logins {
         if login.pending.session_max != session_max {
             return Err(ended().into());
         }
+        let answers = Box::pin(self.ask_after_challenge(&login)).await?;
         let accepted = match Box::pin(self.check_account(&login)).await {
             Ok(()) => self.check_codes(&login, codes, client, audit).await,
             Err(error) => Err(error),
@@ -67,7 +68,7 @@ impl Logins {
             Accepted::Enrolled => "second factor enrolled",
         });
         let origin = Origin { path: &pending.path, client, session_max };
-        let mut issued = self.issue_token(&mounted, origin, verified, audit).await?;
+        let mut issued = self.issue_token(&mounted, origin, verified, answers, audit).await?;
         if let Accepted::RecoveryCode { left } = accepted {
             issued
                 .warnings

@@ -18,25 +18,26 @@ use crate::access::identity::{
 };
 use crate::access::logins::issue::login_alias;
 use crate::access::logins::linked::usable_account;
+use crate::access::logins::sessions::Standing;
 use crate::access::logins::{Logins, MountedAuthMethod};
 use crate::access::service_tokens::renewal_refused;
 use crate::error::AppError;
 
 /// A token, with what directories have just said about its holder.
-pub(super) struct Rechecked<'a> {
-    pub mounted: &'a MountedAuthMethod,
-    pub grant: &'a TokenGrant,
+struct Rechecked<'a> {
+    mounted: &'a MountedAuthMethod,
+    grant: &'a TokenGrant,
     /// From the token's own auth method, if that is a directory.
-    pub own: Option<&'a Verified>,
-    pub linked: &'a [DirectoryAnswer],
+    own: Option<&'a Verified>,
+    linked: &'a [DirectoryAnswer],
 }
 
 #[derive(Default)]
-pub(super) struct GroupChanges {
+struct GroupChanges {
     /// The token's entity, if the answers change it.
-    pub entity: Option<Identity>,
-    pub has_left: bool,
-    pub needs_login: bool,
+    entity: Option<Identity>,
+    has_left: bool,
+    needs_login: bool,
 }
 
 impl Logins {
@@ -51,13 +52,7 @@ impl Logins {
         grant: &TokenGrant,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        let Some(id) = grant.entity else { return Ok(()) };
-        let stored = IdentityReader::caching(&self.replica.view(), &self.grants)
-            .find(IdentityKind::Entity, UniqueKey::Id(id))?;
-        let linked = match stored.filter(|stored| stored.identity.is_linked()) {
-            Some(stored) => self.ask_linked_directories(mounted, &stored.identity).await?,
-            None => Vec::new(),
-        };
+        let linked = self.ask_about_holder(mounted, grant).await?;
         if own.is_none() && linked.is_empty() {
             return Ok(());
         }
@@ -69,7 +64,39 @@ impl Logins {
         if needs_login { Err(groups_changed()) } else { Ok(()) }
     }
 
-    pub(super) fn group_changes(
+    /// Asks the directories of the other logins of a token's holder.
+    pub(in crate::access::logins) async fn ask_about_holder(
+        &self,
+        mounted: &MountedAuthMethod,
+        grant: &TokenGrant,
+    ) -> Result<Vec<DirectoryAnswer>, AppError> {
+        let Some(id) = grant.entity else { return Ok(Vec::new()) };
+        let stored = IdentityReader::caching(&self.replica.view(), &self.grants)
+            .find(IdentityKind::Entity, UniqueKey::Id(id))?;
+        match stored.filter(|stored| stored.identity.is_linked()) {
+            Some(stored) => self.ask_linked_directories(mounted, &stored.identity).await,
+            None => Ok(Vec::new()),
+        }
+    }
+
+    /// Returns what a renewal would make of these answers, for a web UI session.
+    pub(in crate::access::logins) fn standing_by_groups(
+        &self,
+        (mounted, grant): (&MountedAuthMethod, &TokenGrant),
+        own: Option<&Verified>,
+        linked: &[DirectoryAnswer],
+    ) -> Result<Standing, AppError> {
+        let view = self.replica.view();
+        let reader = IdentityReader::caching(&view, &self.grants);
+        let rechecked = Rechecked { mounted, grant, own, linked };
+        Ok(match self.group_changes(&rechecked, reader, self.replica.now(&view)?)? {
+            GroupChanges { has_left: true, .. } => Standing::Refused,
+            GroupChanges { needs_login: true, .. } => Standing::Outdated,
+            GroupChanges { .. } => Standing::Confirmed,
+        })
+    }
+
+    fn group_changes(
         &self,
         &Rechecked { mounted, grant, own, linked }: &Rechecked<'_>,
         reader: IdentityReader<'_>,
@@ -95,20 +122,26 @@ impl Logins {
         };
         let mut former = stored.clone();
         let mut kept = stored.clone();
-        let mut has_left = false;
         for answer in own_answer.iter().chain(linked) {
             let groups = reader.groups_from(&stored, &answer.mount_accessor)?;
             reader.apply_answer(&mut kept, answer, Joining::Forbidden, now)?;
-            has_left |= !groups.is_subset(&kept.groups);
-            if matches!(answer.account, AccountState::Usable { .. }) {
+            // Otherwise, its lapsed groups stay as they are.
+            if matches!(
+                answer.account,
+                AccountState::Usable { certainty: Certainty::Full | Certainty::ByName, .. }
+            ) {
                 former.groups.extend(groups);
             }
         }
+        let has_left = !reader.existing_groups(&former.groups)?.is_subset(&kept.groups);
         if has_left && self.exceeds(reader, grant, &kept, &former)? {
             return Err(groups_changed());
         }
         // A login would bring a rule or an MFA enforcement that the token's holder now escapes.
-        let needs_login = self.adds_mfa(reader, mounted, &kept, &after_login)?
+        let config = self.mfa_config()?;
+        let met = config.constraints(mounted.mount(), &kept, &reader)?;
+        let needed = config.constraints(mounted.mount(), &after_login, &reader)?;
+        let needs_login = needed.keys().any(|name| !met.contains_key(name))
             || (kept.groups != after_login.groups && self.exceeds(reader, grant, &kept, &after_login)?);
         Ok(GroupChanges { entity: (kept != stored).then_some(kept), has_left, needs_login })
     }

@@ -7,6 +7,7 @@ use hyperion_vault_core::state::table::cluster_settings;
 use hyperion_vault_core::state::token_index::TokenProfile;
 
 use crate::access::identity::IdentityReader;
+use crate::access::logins::host::MountHost;
 use crate::access::logins::{Logins, MountedAuthMethod};
 use crate::access::service_tokens::warn_of_stopped_renewals;
 use crate::error::AppError;
@@ -22,9 +23,20 @@ impl Logins {
     ) -> Option<String> {
         let after = self.replica.view();
         let read = |view: &View| self.row_in(view, mounted, (kind, name)).ok().flatten();
-        let old = read(before);
+        let (old, new) = (read(before), read(&after));
         let is_mapping = matches!(kind, SettingKind::Group | SettingKind::UserMapping);
-        if (old.is_none() && !is_mapping) || rights_in(old) == rights_in(read(&after)) {
+        if (old.is_none() && !is_mapping) || old == new {
+            return None;
+        }
+        let has_same_rights = rights_in(old.clone()) == rights_in(new.clone());
+        let method = self.implementation(mounted.method()).ok()?;
+        let host = MountHost::new(self, mounted.name());
+        // Only some methods compare a token with the bindings of its role.
+        let may_be_bound = matches!(
+            kind,
+            SettingKind::KubernetesRole | SettingKind::CertificateRole | SettingKind::MethodRole
+        );
+        if has_same_rights && !may_be_bound {
             return None;
         }
         let is_login =
@@ -33,6 +45,14 @@ impl Logins {
             let Some(login) = self.login_behind(token)? else { return Ok(None) };
             let Some((role_kind, role)) = login_role(&login, mounted.method()) else { return Ok(None) };
             if !is_mapping && (role_kind, &role) != (kind, name) {
+                return Ok(None);
+            }
+            if let Some((old, new)) = old.as_ref().zip(new.as_ref()).filter(|_| !is_mapping)
+                && let Some(reason) = method.newly_refuses(&host, old, new, &login)?
+            {
+                return Ok(Some(reason));
+            }
+            if has_same_rights {
                 return Ok(None);
             }
             let refusal = |view: &View| self.refusal_in(view, mounted, (role_kind, &role), &login);
