@@ -5,6 +5,7 @@ pub(crate) mod admin;
 pub(crate) mod audit;
 pub(crate) mod cli_login;
 pub(crate) mod compare;
+mod download_note;
 pub(crate) mod downloads;
 pub(crate) mod edit;
 pub(crate) mod folder;

@@ -10,6 +10,7 @@ mod clipboard;
 mod compare;
 mod crawl;
 mod csrf;
+mod download_notes;
 mod editor;
 mod engines;
 mod first_week;

@@ -338,6 +338,7 @@ impl WebUi {
             destroying: None,
             dependents: Vec::new(),
             layer_warning: None,
+            download_note: super::download_note::of(self, user, &name, false)?,
             description: secret.description.as_ref().map(|text| text.as_str().to_owned()).unwrap_or_default(),
             value_format: value_format(secret.format),
             content: seen.content,

@@ -298,6 +298,10 @@ impl WebUi {
                 && folder::is_within_limit(in_scope.len())
                 && in_scope.iter().all(|secret| folder::may_change(self, user, secret, is_move, call))
         };
+        let downloadable = in_scope.iter().find(|secret| is_direct(secret) && can_read(user, secret, call));
+        let download_note = downloadable
+            .filter(|_| is_folder)
+            .map(|secret| super::download_note::of(self, user, &secret.name, true));
         let is_short = all.len() <= LIST_SECRETS_MAX;
         let is_start = params.scope == ListScope::Everything && has_folders && params.after == 0;
         Ok(Secrets {
@@ -315,7 +319,8 @@ impl WebUi {
             total: total as u64,
             after: (total > end).then(|| end.to_string()),
             copied,
-            may_download: in_scope.iter().any(|secret| is_direct(secret) && can_read(user, secret, call)),
+            may_download: downloadable.is_some(),
+            download_note: download_note.transpose()?.flatten(),
             may_move: may_change(true),
             may_delete: may_change(false),
             scope: params.scope,

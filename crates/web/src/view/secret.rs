@@ -43,6 +43,8 @@ pub struct Secret {
     pub dependents: Vec<String>,
     /// Set if the change would take a layer from the environments that inherit it.
     pub layer_warning: Option<String>,
+    /// What a download leaves out of the environment.
+    pub download_note: Option<String>,
     pub description: String,
     /// Keys with the dates on which their vendors expire them. The empty key stands for the whole secret.
     pub expiry_dates: Vec<(String, String)>,

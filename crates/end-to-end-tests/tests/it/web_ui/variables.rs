@@ -63,8 +63,6 @@ async fn developer_overrides_an_inherited_value_and_undoes_that() {
     assert_eq!(stored(&vault, "dev").await["data"]["NEW"], "1");
 
     bob.open("/ui/secrets/?home").await.shows(EDITOR);
-    bob.open("/ui/secret/shop/dev").await.shows("A download leaves out the layers (shop/base).");
-    bob.open("/ui/secret/shop/base").await.lacks("A download leaves out");
     assert_eq!(bob.open("/ui/edit/shop/dev").await.path, DEV);
     bob.press("open=0::REGION", &[]).await.shows("eu-west").lacks("pg://");
     bob.press("review", &[]).await.shows("no changes to save");
