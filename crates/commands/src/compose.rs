@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 use crate::collection::ReadError;
 use crate::output::{self, line};
-use crate::project::Setting;
+use crate::project::{Project, Setting, parse_selection};
 use crate::remote::{MountRemote, block_on};
 use crate::secret::omissions;
 use crate::sources::{Naming, Sources};
@@ -19,8 +19,8 @@ use crate::sources::{Naming, Sources};
 /// Provide secrets to Docker Compose services (called by Compose).
 ///
 /// Requires Compose 5.2 or later, with this program in its PATH and the server address in its environment. The provider
-/// service has no container. Services that depend on it receive the folder or map in `from` as environment variables.
-/// An environment of a project, such as shop/prod, brings its layers and its recorded expansion, as with `run --all`.
+/// service has no container. Services that depend on it receive environment variables: with the options `in` and
+/// `environment`, those that `run` sets for that environment of a project, and with `from`, a folder or map as it is stored.
 #[derive(Args)]
 #[command(after_help = "Example, in compose.yaml:
   services:
@@ -28,11 +28,12 @@ use crate::sources::{Naming, Sources};
       provider:
         type: hyperion-vault
         options:
-          from: app/staging
+          in: app
+          environment: staging
     app:
       image: app
       depends_on: [secrets]
-To try it: hyperion-vault compose up --from app/staging secrets | wc -l")]
+To try it: hyperion-vault compose up --in app -e staging secrets | wc -l")]
 pub struct ComposeArgs {
     /// Compose project name
     #[arg(long, value_name = "NAME")]
@@ -54,9 +55,15 @@ enum ComposeCommand {
 #[command(after_help = "Example:
   hyperion-vault compose up --from app/staging secrets | wc -l")]
 struct UpArgs {
-    /// Folder or map to provide (repeatable)
-    #[arg(long, value_name = "FOLDER|MAP", required = true)]
+    /// Folder or map to provide, without layers or expansion (repeatable)
+    #[arg(long, value_name = "FOLDER|MAP", required_unless_present = "in_project", conflicts_with_all = ["in_project", "environment"])]
     from: Vec<String>,
+    /// Name or full path of a project
+    #[arg(long = "in", value_name = "PROJECT", requires = "environment")]
+    in_project: Option<String>,
+    /// Environment of the project, such as prod
+    #[arg(short, long, value_name = "NAME", value_parser = parse_selection)]
+    environment: Option<String>,
     /// Compose service name
     service: String,
 }
@@ -69,6 +76,12 @@ struct DownArgs {
     /// Ignored
     #[arg(long, value_name = "FOLDER|MAP")]
     from: Vec<String>,
+    /// Ignored
+    #[arg(long = "in", value_name = "PROJECT")]
+    in_project: Option<String>,
+    /// Ignored
+    #[arg(short, long, value_name = "NAME")]
+    environment: Option<String>,
     /// Compose service name
     service: String,
 }
@@ -80,7 +93,7 @@ pub fn run(args: &ComposeArgs) -> anyhow::Result<ExitCode> {
             "refusing to print secret values to a terminal; this command is meant to be called by Docker Compose"
         );
     }
-    match messages(&args.remote, &up.from) {
+    match messages(&args.remote, up) {
         Ok(messages) => output::secret(messages.as_bytes()).map(|()| ExitCode::SUCCESS),
         Err(error) => {
             // Compose displays this message to the user.
@@ -90,13 +103,22 @@ pub fn run(args: &ComposeArgs) -> anyhow::Result<ExitCode> {
     }
 }
 
-fn messages(remote: &MountRemote, from: &[String]) -> anyhow::Result<Zeroizing<String>> {
+fn select(remote: &MountRemote, args: &UpArgs) -> anyhow::Result<(Sources, MountRemote)> {
+    let Some(name) = &args.in_project else { return Ok((Sources::plain(&args.from), remote.clone())) };
+    let mut project = Project::named(name, remote)?;
+    project.choose(args.environment.as_deref())?;
+    Ok((Sources::of_project(&project)?, project.apply_to(remote)?))
+}
+
+fn messages(remote: &MountRemote, args: &UpArgs) -> anyhow::Result<Zeroizing<String>> {
+    let (sources, remote) = select(remote, args)?;
     let client = remote.client()?;
     block_on(async {
-        let read = Sources::all(from).read(client.clone(), Naming::Variables).await;
+        let read = sources.read(client.clone(), Naming::Variables).await;
         let snapshot = read.map_err(ReadError::hinted)?;
         let hidden = omissions::hidden_folders(&client, snapshot.collections(), "provided", false).await;
-        for warning in snapshot.warnings(&[Setting::Expand]).iter().chain(&hidden) {
+        let personal = snapshot.personal_names().map(|names| format!("using your personal {names}"));
+        for warning in personal.iter().chain(&snapshot.warnings(&[Setting::Expand])).chain(&hidden) {
             line(&json!({"type": "info", "message": warning}).to_string())?;
         }
         Ok(write(&snapshot.values?.into_entries()?, OutputFormat::ComposeProvider)?.text)

@@ -37,7 +37,7 @@ pub(crate) use self::environment::{parse_environment, parse_selection};
 pub(crate) use self::older_servers::{explain, lacks_projects};
 use self::personal::Personal;
 pub(crate) use self::scope::{IN_PROJECT, Levels, Scope};
-pub(crate) use self::selection::{ENVIRONMENT_VARIABLE, Purpose, nested_run_hint, scoped};
+pub(crate) use self::selection::{ENVIRONMENT_VARIABLE, Purpose, nested_run_hint, variable_for};
 pub(crate) use self::settings::Setting;
 use crate::duration::parse_secs;
 use crate::failure::{UsageError, with_hint};

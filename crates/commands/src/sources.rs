@@ -17,7 +17,7 @@ mod unmasked;
 mod values;
 mod warnings;
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -94,8 +94,8 @@ pub(crate) struct Sources {
     pub(crate) mask: bool,
     /// The value with which `run` tells its program about the environment, once that is known.
     pub(crate) environment: Option<String>,
-    /// The ID of the environment in which the program started.
-    environment_id: Option<String>,
+    /// The environments with which the program started. See [`Plan::ids`].
+    environment_ids: BTreeMap<String, String>,
     /// The layers' values, before expansion, as of [`Sources::remember`].
     previous: Arc<Vec<Value>>,
 }
@@ -141,9 +141,9 @@ impl Sources {
         })
     }
 
-    /// Selects folders and maps as `run --all` does.
-    pub(crate) fn all(names: &[String]) -> Sources {
-        Sources::single_layer(names, Reading::Environment)
+    /// Selects folders and maps as they are stored.
+    pub(crate) fn plain(names: &[String]) -> Sources {
+        Sources::single_layer(names, Reading::Plain)
     }
 
     fn single_layer(names: &[String], reading: Reading) -> Sources {
@@ -213,7 +213,7 @@ impl Sources {
     fn follow(&mut self, plan: &Plan, secrets: &Secrets) {
         self.layers.clone_from(&plan.merged);
         self.mask |= plan.followed().any(|it| it.record.mask);
-        let last = plan.followed().last().map(|it| project::scoped(&it.selection(), &it.project));
+        let last = plan.followed().last().map(|it| project::variable_for(&it.selection(), &it.project));
         self.environment = self.chosen_in(&secrets.mount).or(last);
         if self.project.as_ref().is_some_and(|project| project.is_as_stored) {
             return;
@@ -226,7 +226,7 @@ impl Sources {
 
     fn chosen_in(&self, mount: &str) -> Option<String> {
         let (name, environment) = self.project.as_ref()?.chosen()?;
-        Some(project::scoped(environment, FullPath::of(mount, name).as_str()))
+        Some(project::variable_for(environment, FullPath::of(mount, name).as_str()))
     }
 
     /// Whether references in the secret or folder with this full path are expanded.
@@ -239,7 +239,7 @@ impl Sources {
     pub(crate) fn start_with(&mut self, first: &Snapshot) {
         self.mask = first.sources.mask;
         self.environment.clone_from(&first.sources.environment);
-        self.environment_id = first.environment_id();
+        self.environment_ids = first.plan.ids();
         self.personal = Arc::clone(&first.sources.personal);
         self.overrides = Overrides::Kept;
     }
@@ -283,7 +283,7 @@ impl Sources {
             cache_secs: _,
             mask: _,
             environment: _,
-            environment_id: _,
+            environment_ids: _,
             previous: _,
         } = self;
         let layers: Vec<_> = layers.iter().map(|layer| (&layer.names, layer.selector as u8)).collect();
@@ -310,10 +310,6 @@ impl Snapshot {
         Sources { previous: Arc::clone(&current.previous), ..self.sources.clone() }
     }
 
-    fn environment_id(&self) -> Option<String> {
-        self.plan.chosen()?.id.clone()
-    }
-
     /// Returns the names of the personal overrides, if there are any.
     pub(crate) fn personal_names(&self) -> Option<String> {
         let names: Vec<_> = self.sources.personal.iter().map(|(name, _)| name).collect();
@@ -333,10 +329,10 @@ impl Snapshot {
 
     /// Builds the variables again with the credentials of leases and certificates, without a request.
     pub(crate) fn variables(&mut self, sources: &Sources, leased: Vec<Value>) -> anyhow::Result<Values> {
-        if let Some((first, current)) = sources.environment_id.as_ref().zip(self.environment_id()) {
+        for (name, id) in self.plan.ids() {
             ensure!(
-                *first == current,
-                "the name of the environment now belongs to another one; to use that, start `run` again"
+                sources.environment_ids.get(&name).is_none_or(|first| *first == id),
+                "the name {name} now belongs to another environment; to use that, start `run` again"
             );
         }
         let sources = &self.as_read(sources);

@@ -96,12 +96,10 @@ impl EnvCommand {
             Self::List { .. } | Self::Get { .. } | Self::Export(_) | Self::Diff(_) | Self::History(_) => {
                 Some(Purpose::Read)
             }
-            Self::Set(_)
-            | Self::Unset(_)
-            | Self::Mv(_)
-            | Self::Edit
-            | Self::Import(_)
-            | Self::Rollback(_) => Some(Purpose::Change),
+            Self::Set(_) | Self::Unset(_) | Self::Mv(_) | Self::Edit | Self::Rollback(_) => {
+                Some(Purpose::Change)
+            }
+            Self::Import(_) => Some(Purpose::Import),
             Self::Copy(_) | Self::Lifecycle(_) => None,
         }
     }

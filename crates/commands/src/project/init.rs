@@ -194,7 +194,7 @@ async fn import(
         remarks: plan.draft.remarks.iter().cloned().collect(),
         ..Report::default()
     };
-    report.remarks.extend(settings::preview(input.project));
+    report.remarks.extend(args.expand.then(|| "note: expand will be recorded with the project".to_owned()));
     let remarks = [preview::notes(&report.variables), report.remarks.clone()].concat();
     let rows = preview::files_table(&report.variables);
     super::show_preview(&args.format, !args.yes && !args.dry_run, &rows, &remarks)?;
@@ -213,7 +213,7 @@ async fn import(
         "yes",
     )?;
     let mut plan = plan.verified(client, input, &mut report.steps).await?;
-    let mut result = plan.apply(client, &mut report.steps).await;
+    let mut result = plan.apply(client, input.project, &mut report.steps).await;
     if result.is_ok() && input.is_new {
         result = write_file(input.project).map(|step| report.steps.push(step));
     }
@@ -223,7 +223,9 @@ async fn import(
         report.steps.iter().for_each(|step| report_error(&printable(step)));
     }
     result.context("the project is incomplete; rerun the command to resume")?;
-    report.steps.extend(settings::record(client, input.project, args.expand).await);
+    if args.expand {
+        report.steps.extend(settings::record_expansion(client, input.project).await);
+    }
     report.advice = next_steps(client, input.project, &plan, conflict);
     output::print(&args.format, &report, |report| format!("\n{}", lines(&report.advice)))
 }

@@ -1,7 +1,8 @@
 //! Selects a project's environment: by `-e`, else by a variable, else by the project file.
 //!
 //! `run` sets the variable for its program as `NAME@PROJECT`, so that a command in that program uses the same
-//! environment, and a command for another project does not take the name for one of its own.
+//! environment, and a command for another project does not take the name for one of its own. What the variable
+//! said about other projects follows, separated by commas. A name without a project is the user's choice for all of them.
 
 use std::sync::Once;
 
@@ -22,16 +23,36 @@ pub(crate) enum Purpose {
     Read,
     /// A script that changes the default environment must not change production because it was started with its values.
     Change,
+    /// A change that may store what an export has just read, so both must mean the same environment.
+    Import,
 }
 
 /// Returns the variable's value for a program that runs in `environment`. `project` is a full path.
-pub(crate) fn scoped(environment: &str, project: &str) -> String {
-    format!("{environment}@{project}")
+pub(crate) fn variable_for(environment: &str, project: &str) -> String {
+    let scope = scope_of(project);
+    let own = format!("{environment}@{scope}");
+    let inherited = inherited_text();
+    let is_kept = |item: &&str| item.split_once('@').is_none_or(|(_, other)| scope_of(other) != scope);
+    Vec::from_iter([own.as_str()].into_iter().chain(inherited.split_terminator(',').filter(is_kept)))
+        .join(",")
+}
+
+/// Spells a project's name or full path as the variable does.
+fn scope_of(project: &str) -> String {
+    let path = match FullPath::is_full(project) {
+        true => project.to_owned(),
+        false => FullPath::of(BUILT_IN_MOUNT, project).to_string(),
+    };
+    path.replace(',', "%2C")
+}
+
+fn inherited_text() -> String {
+    variable(ENVIRONMENT_VARIABLE).unwrap_or_default().to_string_lossy().into_owned()
 }
 
 /// Explains why a command has no token, if an outer `run` is the likely cause.
 pub(crate) fn nested_run_hint() -> Option<&'static str> {
-    let is_nested = variable(ENVIRONMENT_VARIABLE)?.to_string_lossy().contains('@');
+    let is_nested = inherited_text().contains('@');
     (is_nested && !is_token_set()).then_some(
         "this command is inside another `run`, which never passes its token on. The outer `run` has already set its \
          variables, so start the program directly, or leave out the outer `run`",
@@ -60,33 +81,45 @@ impl Project {
     }
 
     fn inherited_choice(&self, remote: &MountRemote, purpose: Purpose) -> Result<Option<String>, UsageError> {
-        let Some(text) = variable(ENVIRONMENT_VARIABLE).filter(|text| !text.is_empty()) else {
-            return Ok(None);
-        };
-        let text = text.to_string_lossy();
-        let (name, scope) = text.split_once('@').map_or((&*text, None), |(name, scope)| (name, Some(scope)));
-        let name =
-            parse_selection(name).map_err(|rule| UsageError(format!("{ENVIRONMENT_VARIABLE}: {rule}")))?;
-        let Some(scope) = scope else { return Ok(Some(name)) };
-        let Some(own) = &self.name else { return Ok(None) };
-        let remote = remote.with_defaults(None, self.mount.as_deref());
-        let outer = match FullPath::is_full(scope) {
-            true => scope.to_owned(),
-            false => FullPath::of(BUILT_IN_MOUNT, scope).to_string(),
-        };
-        let reason = match (FullPath::of(remote.mount(), own).as_str() == outer, purpose) {
-            (true, Purpose::Read) => return Ok(Some(name)),
-            (true, Purpose::Change) => "which does not apply to changes",
-            (false, Purpose::Read | Purpose::Change) => "which is another project",
-        };
-        if let Some(default) = self.environment.as_ref().filter(|default| **default != name) {
-            static WARNED: Once = Once::new();
-            WARNED.call_once(|| {
-                report_error(&printable(&format!(
-                    "warning: using {own}/{default}; the outer `run` selected {name} of {scope}, {reason}. To choose, pass -e NAME"
-                )));
-            });
+        static WARNED: Once = Once::new();
+        let text = inherited_text();
+        let mut general = None;
+        let mut scoped = Vec::new();
+        for item in text.split_terminator(',') {
+            let (name, scope) =
+                item.split_once('@').map_or((item, None), |(name, scope)| (name, Some(scope)));
+            let name = parse_selection(name)
+                .map_err(|rule| UsageError(format!("{ENVIRONMENT_VARIABLE}: {rule}")))?;
+            match scope {
+                Some(scope) => scoped.push((name, scope_of(scope))),
+                None if general.is_none() => general = Some(name),
+                None => return Err(UsageError(format!("{ENVIRONMENT_VARIABLE}: name only one environment"))),
+            }
         }
-        Ok(None)
+        let Some(own) = &self.name else { return Ok(general) };
+        let remote = remote.with_defaults(None, self.mount.as_deref());
+        let own_scope = scope_of(FullPath::of(remote.mount(), own).as_str());
+        let for_own = scoped.iter().find(|(_, scope)| *scope == own_scope);
+        let Some((name, scope)) = for_own.or(scoped.first().filter(|_| general.is_none())) else {
+            return Ok(general);
+        };
+        let default = general.as_ref().or(self.environment.as_ref()).filter(|default| *default != name);
+        let (default, reason) = match (for_own, purpose, default) {
+            (Some(_), Purpose::Read, _) => return Ok(Some(name.clone())),
+            (_, _, None) => return Ok(general),
+            (Some(_), Purpose::Import, Some(default)) => {
+                return Err(UsageError(format!(
+                    "the outer `run` selected {name}, but the default is {default}; pass -e NAME to say which one to change"
+                )));
+            }
+            (Some(_), Purpose::Change, Some(default)) => (default, "which does not apply to changes"),
+            (None, _, Some(default)) => (default, "which is another project"),
+        };
+        WARNED.call_once(|| {
+            report_error(&printable(&format!(
+                "warning: using {own}/{default}; the outer `run` selected {name} of {scope}, {reason}. To choose, pass -e NAME"
+            )));
+        });
+        Ok(general)
     }
 }

@@ -44,31 +44,19 @@ impl Setting {
     }
 }
 
-/// Returns the line with which `init` announces what [`record`] will do.
-pub(super) fn preview(file: &Project) -> Option<String> {
-    let names = [file.expand.then_some("expand"), file.mask.then_some("mask")];
-    let names: Vec<_> = names.into_iter().flatten().collect();
-    (!names.is_empty()).then(|| format!("note: {} will be recorded with the project", names.join(" and ")))
-}
-
-/// Records the settings that the file turns on, and returns the server's steps. The project works without the record,
-/// and `run` keeps warning about it, so a failure is only reported, and only if the user `has_asked`.
-pub(super) async fn record(client: &Client, file: &Project, has_asked: bool) -> Vec<String> {
-    let Some(name) = file.name.as_ref().filter(|_| file.expand || file.mask) else { return Vec::new() };
-    let request = ProjectSettingsRequest {
-        expand: file.expand.then_some(true),
-        mask: file.mask.then_some(true),
-        dry_run: false,
-    };
+/// Records expansion, and returns the server's steps. The project works without the record, and `run` keeps warning
+/// about it, so a failure is only reported.
+pub(super) async fn record_expansion(client: &Client, file: &Project) -> Vec<String> {
+    let Some(name) = &file.name else { return Vec::new() };
+    let request = ProjectSettingsRequest { expand: Some(true), mask: None, dry_run: false };
     match explain(client, client.set_project_settings(name, &request).await).await {
         Ok(change) => change.steps,
-        Err(error) if has_asked => {
+        Err(error) => {
             report_error(&printable(&format!(
                 "warning: expansion was not recorded with the project, so it applies only where {} has expand = true: {error}",
                 file.path.display()
             )));
             Vec::new()
         }
-        Err(_) => Vec::new(),
     }
 }

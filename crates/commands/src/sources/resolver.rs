@@ -2,7 +2,7 @@
 //!
 //! A record arrives with the read of its environment, so it costs no request and describes the same state as the values.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hyperion_vault_api::client::{Client, ClientError};
@@ -70,6 +70,11 @@ pub(super) struct Recorded {
 impl Plan {
     pub(super) fn chosen(&self) -> Option<&EnvironmentRecord> {
         self.environments.iter().find(|it| it.reading == Reading::Chosen).map(|it| &it.record)
+    }
+
+    /// Returns the IDs of the environments whose records apply, by the names under which they were read.
+    pub(super) fn ids(&self) -> BTreeMap<String, String> {
+        self.followed().filter_map(|it| Some((it.name.clone(), it.record.id.clone()?))).collect()
     }
 
     /// Returns the environments whose records apply.
@@ -210,6 +215,15 @@ async fn read_named(
     Ok((collection, Some(found)))
 }
 
+/// The record says whether a layer is a map, so the folder of that name never takes its place.
+async fn read_inherited(client: &Client, name: &str) -> Result<Collection, ReadError> {
+    if name.ends_with('/') {
+        return Collection::read(client, name).await;
+    }
+    let read = Collection::read_one(client, name).await;
+    read.map_err(|error| with_undelete_advice(ReadError { secret: name.to_owned(), error }, name))
+}
+
 fn with_undelete_advice(mut failure: ReadError, map: &str) -> ReadError {
     let is_missing =
         !failure.error.has_code(ErrorCode::MountNotFound) && !failure.error.is_gateway_not_found();
@@ -274,7 +288,7 @@ impl Stack {
                 None => {
                     // The user did not name it, so the restrictions on a project file apply.
                     let layer = Layer::new(&name, Selector::ProjectFile, Reading::Plain);
-                    (layer, vec![Collection::read(client, &name).await?])
+                    (layer, vec![read_inherited(client, &name).await?])
                 }
             };
             self.layers.insert(slot, inherited);

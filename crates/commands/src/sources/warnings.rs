@@ -1,6 +1,6 @@
 //! Tells the user when another command or machine would get other values from the same environment.
 
-use hyperion_vault_core::shell::ShellCommand;
+use hyperion_vault_core::shell::quote;
 
 use super::Snapshot;
 use super::resolver::{Reading, Recorded};
@@ -35,9 +35,12 @@ impl Snapshot {
             (plain.record.expand && !self.sources.expand).then(|| "the expansion of references".to_owned());
         let left_out =
             layers.into_iter().chain(expansion).reduce(|one, other| format!("{one} and {other}"))?;
-        let command =
-            ShellCommand::new("env export").option("--in", &plain.project).option("-e", plain.selection());
-        Some(format!("{} is read without {left_out}; for the whole environment, use `{command}`", plain.name))
+        Some(format!(
+            "{} is read without {left_out}; for the whole environment, replace the name with the options --in {} --environment {}",
+            plain.name,
+            quote(&plain.project),
+            plain.selection()
+        ))
     }
 
     /// Checks the first layer, which holds the names that take the place of the project file.

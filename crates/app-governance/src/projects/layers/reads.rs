@@ -9,6 +9,7 @@ use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Operation, SecretPermit};
 use hyperion_vault_core::project::{Environment, Layer, Project, Reach};
 use hyperion_vault_core::state::table::secrets;
+use hyperion_vault_core::time::Timestamp;
 
 use crate::projects::{EnvironmentOfSecret, LayerSummary, Projects, environment_ids};
 
@@ -29,14 +30,16 @@ impl Projects {
         let Some(row) = project_row(&view, name)? else { return Ok(None) };
         let ClusterSetting::Project(project) = &row.setting else { return Ok(None) };
         let Some(environment) = project.environment_at(name) else {
-            let Some(found) = missing_map_above(&view, project, name)? else { return Ok(None) };
+            let Some(found) = missing_map_above(&view, project, name, self.replica.now(&view)?)? else {
+                return Ok(None);
+            };
             return Ok(self.grants.verified(Some(row))?.map(|_| found));
         };
         let mut layers = Projects::layers_of(&view, environment, &self.reach(&view, project, environment)?)?;
         let own = project.path_of(&environment.name).map_err(AppError::internal)?;
         let has_previews = environment.previews.is_some();
         let exists = own == *name || secrets::exists(&*view, &own)?;
-        let is_deleted = !exists && !secrets::deleted_by_name(&*view, &own, None, 1)?.is_empty();
+        let is_deleted = !exists && can_be_undeleted(&view, &own)?;
         if has_previews && own != *name && (exists || is_deleted) {
             layers.push(LayerSummary { path: own.to_string(), is_folder: false, is_lost: is_deleted });
         }
@@ -60,9 +63,11 @@ impl Projects {
     ) -> Result<Vec<LayerSummary>, AppError> {
         let summarize = |layer: &Layer| -> Result<LayerSummary, AppError> {
             let found = reach.layers.iter().find(|place| place.path == layer.path);
-            // The variables of an environment that has both a map and a folder are those of the map.
+            // The variables of an environment that has both a map and a folder are those of the map, even if it was deleted.
             let has_map = found.is_some() && secrets::exists(&**view, &layer.path)?;
-            let is_folder = !has_map && found.is_some_and(|place| place.is_folder);
+            let is_folder = !has_map
+                && found.is_some_and(|place| place.is_folder)
+                && !can_be_undeleted(view, &layer.path)?;
             let scope = secrets::Scope { mount: layer.path.mount(), prefix: &format!("{}/", layer.path) };
             let is_lost =
                 if is_folder { secrets::page(&**view, scope, None, 1)?.is_empty() } else { !has_map };
@@ -72,17 +77,23 @@ impl Projects {
     }
 }
 
+fn can_be_undeleted(view: &View, name: &SecretName) -> Result<bool, AppError> {
+    Ok(!secrets::deleted_by_name(&**view, name, None, 1)?.is_empty())
+}
+
 /// A client that finds no map reads the folder of that name, and must learn that its secrets are not the environment.
 fn missing_map_above(
     view: &View,
     project: &Project,
     name: &SecretName,
+    now: Timestamp,
 ) -> Result<Option<EnvironmentOfSecret>, AppError> {
     let rest = name.as_qualified().strip_prefix(project.folder.as_qualified());
     let above = rest.and_then(|rest| project.environment(rest.strip_prefix('/')?.split_once('/')?.0));
     let Some(environment) = above else { return Ok(None) };
     let map = project.path_of(&environment.name).map_err(AppError::internal)?;
-    Ok((!secrets::exists(&**view, &map)?).then(|| EnvironmentOfSecret {
+    let is_missing = secrets::get(&**view, &map)?.is_none_or(|secret| !secret.is_readable(now));
+    Ok(is_missing.then(|| EnvironmentOfSecret {
         project: project.folder.to_string(),
         environment: environment.name.to_string(),
         id: None,

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::layers::{cli, cli_as, create, stdout};
 use super::running::Running;
-use super::{command, expect_code, run_piped};
+use super::{command, expect_code, run_piped, run_with_input};
 use crate::callers::{revoke_token, token_with_permissions};
 use crate::vault::{ADMIN, Vault};
 
@@ -165,4 +165,21 @@ fn applies_current_overrides_while_the_server_hangs() {
     vault.signal("CONT");
     assert_eq!(outputs.map(stdout), ["mine@team\n", "team@team\n"]);
     assert!(waited < Duration::from_secs(8), "{waited:?}");
+}
+
+/// Regression: a user's first override was ignored if they set it during the outage.
+#[test]
+fn applies_an_override_that_was_set_offline() {
+    let mut vault = Vault::start(&[]);
+    stdout(run_piped(&vault, &["secret", "import", "-", "--into", "shop/dev", "--yes"], "WHO=team"));
+    stdout(cli(&vault, "project create shop"));
+    let start = format!("run {CACHE} --in shop -e dev -- printenv WHO");
+    assert_eq!(stdout(cli(&vault, &start)), "team\n");
+    let commands = [start.as_str(), "env unset WHO --personal --in shop -e dev", start.as_str()];
+    let commands = commands.map(|line| command(&vault, &Vec::from_iter(line.split(' '))));
+    let mut set = command(&vault, &["env", "set", "WHO", "--personal", "--in", "shop", "-e", "dev"]);
+    vault.kill();
+    stdout(run_with_input(&mut set, b"mine"));
+    let [with, _, without] = commands.map(|mut command| stdout(command.output().unwrap()));
+    assert_eq!([with, without], ["mine\n", "team\n"]);
 }

@@ -7,6 +7,7 @@ use hyperion_vault_fixtures::executable;
 
 use super::{Cli, command, expect_code, start};
 use crate::jwt_issuer::JwtIssuer;
+use crate::terminal::running::Running;
 
 const FILE: &str = ".hyperion-vault.toml";
 const TEMPLATE: &str = "${HOST}+${KEY}";
@@ -21,7 +22,7 @@ const CONSUMERS: [&str; 10] = [
     "env get GOT --in {project} -e {environment}",
     "env export --in {project} -e {environment}",
     "env export --project selected.toml -e {environment} --format json",
-    "compose up --from {project}/{environment} secrets",
+    "compose up --in={project} --environment={environment} secrets",
     "secret export --format github-env --in {project} -e {environment}",
     "secret export --format github-env --layer {project}/{environment}",
 ];
@@ -126,6 +127,9 @@ fn every_consumer_follows_the_record_of_every_source() {
     // A plain secret keeps its meaning, also beside an environment that expands.
     let warning = "without its layers (shop/base) and the expansion of references";
     assert_eq!(admin.expect("secret export shop/prod", 0, warning), "KEY=prod\n");
+    let provided = admin.expect("compose up --from shop/prod secrets", 0, warning);
+    assert!(provided.contains("KEY=prod") && !provided.contains("HOST="), "{provided}");
+    admin.ok("compose down --in=shop --environment=prod secrets");
     let beside = admin.ok("run --all shop/prod --env OTHER=wiki/prod#GOT -- printenv GOT OTHER");
     assert_eq!(beside, format!("base+prod\n{TEMPLATE}\n"));
     assert!(admin.ok("env export --in shop -e prod --stored").contains(TEMPLATE));
@@ -146,6 +150,50 @@ fn every_consumer_follows_the_record_of_every_source() {
     expect_from_all(&admin, "shop", "prod", 0, TEMPLATE);
 }
 
+/// Regression: the secrets below a deleted layer, or below a map whose current version was deleted, took its place.
+#[test]
+fn no_folder_replaces_a_map() {
+    let vault = start();
+    let admin = Cli::admin(&vault);
+    for map in ["both", "both/stray", "base", "prod"] {
+        put(&admin, &format!("shop/{map}"), &format!("GOT={map}"));
+    }
+    admin.ok("project create shop");
+    admin.ok("project layer shop -e prod --add both --add base --yes");
+    put(&admin, "shop/base/stray", "GOT=stray");
+    put(&admin, "shop/prod/stray", "GOT=stray");
+    let start = "run --in shop -e prod -- printenv GOT";
+    admin.ok("secret delete shop/both --yes");
+    admin.expect(start, 3, "its layer shop/both is missing");
+    admin.ok("secret undelete shop/both");
+    for map in ["base", "prod"] {
+        admin.ok(&format!("delete secret/data/shop/{map} --yes"));
+        admin.expect(start, 3, &format!("secret undelete shop/{map}"));
+        admin.ok(&format!("secret undelete shop/{map}"));
+    }
+    assert_eq!(admin.ok(start), "prod\n");
+}
+
+#[tokio::test]
+async fn a_running_program_keeps_its_environment_through_renames() {
+    let vault = start();
+    let admin = Cli::admin(&vault);
+    put(&admin, "shop/dev", "WHO=dev");
+    put(&admin, "shop/prod", "WHO=prod");
+    admin.ok("project create shop");
+    let mut programs = Vec::new();
+    for source in ["--in shop -e dev", "--all shop/dev"] {
+        let options = format!("{source} --on-rotate restart --no-watch --poll 1s --settle 0");
+        programs.push(Running::start(&vault, &admin.token, &options, "$WHO").await);
+    }
+    admin.ok("env rename dev old --in shop --yes");
+    admin.ok("env rename prod dev --in shop --yes");
+    for program in programs {
+        program.wait_for("shop/dev now belongs to another environment").await;
+        assert_eq!(program.states(1).await, ["dev"]);
+    }
+}
+
 #[test]
 fn settings_reach_machines_without_the_file_once_they_are_recorded() {
     let vault = start();
@@ -156,6 +204,7 @@ fn settings_reach_machines_without_the_file_once_they_are_recorded() {
     expect_from_all(&admin, "shop", "dev", 0, "db+correct-horse-7");
 
     admin.ok("project edit shop --expand false");
+    admin.ok("init --file dev=.env --yes");
     let fix = "project edit /secret/shop --expand true";
     admin.expect("run -- printenv GOT", 0, fix);
     for consumer in CONSUMERS.iter().filter(|consumer| !consumer.contains("selected.toml")) {
@@ -201,6 +250,16 @@ fn a_command_inside_run_keeps_the_environment() {
         expect_code(&output, 0, warning);
         assert!(String::from_utf8_lossy(&output.stdout).contains(expected), "{inner}: {output:?}");
     }
+    // Regression: the import stored production's values in the default environment.
+    let round_trip = "export VAULT_TOKEN=$OWN_TOKEN; \"$0\" env export | \"$0\" env import - --yes";
+    expect_code(&nested("run -e prod", round_trip), 2, "pass -e NAME to say which one to change");
+    // Regression: each `run` erased what had been chosen for other projects.
+    let wiki = "VAULT_TOKEN=$OWN_TOKEN \"$0\" run --project wiki.toml --";
+    let back = format!("{wiki} env VAULT_TOKEN=$OWN_TOKEN \"$0\" env get WHO");
+    assert_eq!(nested("run -e prod", &back).stdout, b"shop/prod");
+    let words = ["run", "--", "sh", "-c", &format!("{wiki} printenv WHO"), client];
+    let output = run(&admin, &words, &[("OWN_TOKEN", &admin.token), ("VAULT_ENVIRONMENT", "prod")]);
+    assert_eq!(output.stdout, b"wiki/prod\n");
     expect_code(&nested("run -e prod", "\"$0\" run -- true"), 4, "inside another `run`");
     for (value, code, words) in [
         ("staging", 0, "shop/staging\n"),
