@@ -130,8 +130,13 @@ pub trait BlockingExecutor: Send + Sync + 'static {
 pub trait Peers: Send + Sync + 'static {
     fn own_id(&self) -> u64;
 
-    /// Returns the IDs of the other members, except for those that were announced and have never run.
+    /// Returns the IDs of the other members, except for those that were announced and have yet to join.
     fn others(&self) -> Vec<u64>;
+
+    /// Also returns those that have yet to join. They have served no request, but their settings are already written.
+    fn others_and_announced(&self) -> Vec<u64> {
+        self.others()
+    }
 
     /// Sends a request to `node` and waits at most `limit` for the response.
     fn request(&self, node: u64, request: Vec<u8>, limit: Duration)

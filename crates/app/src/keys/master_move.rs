@@ -209,7 +209,7 @@ impl KeyMove {
     }
 
     fn unconfirmed(&self, key_id: Option<&str>) -> Vec<UnconfirmedNode> {
-        let mut members = self.peers.others();
+        let mut members = self.peers.others_and_announced();
         let tests = self.tests.lock();
         let result_of = |node_id| tests.results.get(&node_id).filter(|_| tests.key_id.as_deref() == key_id);
         // This node tests itself before it uses the key, so it holds nothing back until then.
@@ -226,7 +226,7 @@ impl KeyMove {
 
     /// Learns this node's master key, and tests it on the members if it is new.
     async fn test_members(&self) -> Result<(), AppError> {
-        let members = self.peers.others();
+        let members = self.peers.others_and_announced();
         let context = EncryptionContext::for_probe();
         let test_key = self.ring.generate_data_key(&context).await?.wrapped;
         let key_id = test_key.key_id.clone();
@@ -267,7 +267,7 @@ impl KeyMove {
         // A single node learns its key from its first write.
         let is_settled = match key_id.as_deref() {
             Some(key_id) => self.source(&self.replica.view(), Some(key_id))?.is_none(),
-            None => self.peers.others().is_empty(),
+            None => self.peers.others_and_announced().is_empty(),
         };
         if is_settled {
             return Ok(Some(()));

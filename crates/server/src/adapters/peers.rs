@@ -28,6 +28,11 @@ impl Peers for RaftPeers {
         others.filter(|node_id| *node_id != self.0.node_id()).collect()
     }
 
+    fn others_and_announced(&self) -> Vec<u64> {
+        let members = self.0.cluster().members.into_iter().map(|member| member.node_id);
+        members.filter(|node_id| *node_id != self.0.node_id()).collect()
+    }
+
     fn request(
         &self,
         node: u64,

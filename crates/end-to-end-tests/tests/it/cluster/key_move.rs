@@ -232,7 +232,12 @@ async fn replicas_behind_an_alias_are_one_key_and_a_new_target_waits_for_all() {
     let status = cluster.kms_status(3).await;
     assert_eq!((&status["key_id"], &status["versions_by_key"]), (&json!(key), &json!({key: 6})));
 
-    // A member that is down cannot show that it can use the alias's new target.
+    // A member that is down, or has yet to join, cannot show that it can use the alias's new target.
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let announced = json!({"id": 4, "address": silent.local_addr().unwrap().to_string()});
+    let announce =
+        cluster.admin(cluster.leader().await, Method::POST, "/v1/admin/cluster/nodes?expected=true");
+    expect(announce.json(&announced), 201).await;
     cluster.kill(3);
     emulator.env().iter().for_each(|(name, value)| cluster.set(3, name, value));
     let new = emulator.create_key();
@@ -241,7 +246,13 @@ async fn replicas_behind_an_alias_are_one_key_and_a_new_target_waits_for_all() {
     create_many(&cluster.client_for(&[leader]), "held", 1, 1, 0).await;
     assert_eq!(cluster.kms_status(leader).await["versions_by_key"], json!({key: 7}));
     cluster.start_all().await;
-    until("the member has confirmed the key", async || {
+    until("only the announced member has not confirmed the key", async || {
+        let status = cluster.kms_status(leader).await;
+        status["waiting_for_nodes"].as_object().unwrap().keys().eq(["4"]).then_some(())
+    })
+    .await;
+    assert_eq!(cluster.remove(4, "").await, 204);
+    until("no member holds back the move", async || {
         (cluster.kms_status(leader).await["waiting_for_nodes"] == json!({})).then_some(())
     })
     .await;
