@@ -5,21 +5,19 @@ mod certificates;
 mod clean_up;
 mod confirmations;
 mod credentials;
-mod derived_tokens;
 mod disclosures;
 mod enable;
 mod engine_items;
 mod evidence;
 mod exposure;
 mod findings;
-mod holdings;
 mod in_project;
 mod known_secrets;
 mod lineage;
 mod lookalikes;
-mod names;
 mod newcomers;
 mod projects;
+mod route_items;
 mod settings;
 mod uses;
 
@@ -47,8 +45,8 @@ pub use uses::{SecretReader, Usable, UseQuery, UseState, UsedItem, Uses};
 
 use crate::projects::Projects;
 use crate::record::AccessRecord;
+use crate::review::routes::{Names, Records};
 use crate::review::{AccessReview, Subject, only};
-use names::Names;
 
 pub struct People {
     pub replica: Arc<Replica>,
@@ -158,7 +156,7 @@ impl People {
             self.auth_methods.end_fallbacks(&disabled, audit).await?;
             entity = Some(disabled);
         }
-        let names = self.names_of(person, entity.as_ref())?;
+        let names = self.review.names_of(person, entity.as_ref(), &Records::default())?;
         let own = names.clone();
         let tokens = TokenSelection::find(&self.replica, move |grant| own.holds(grant)).await?;
         tokens.revoke(&self.replica, audit).await?;

@@ -187,7 +187,7 @@ impl AccessReview {
         let projects = self.projects()?;
         let giving = self.projects_of(question)?;
         let asked = Asked { question, projects: &projects, giving: &giving };
-        let made = self.made_with(&logins, records)?;
+        let made = self.made_with(subject, records)?;
         let mut finding = self.answer(subject, linked, Some(&made), &asked)?.finding;
         subject.exact_name().clone_into(&mut finding.subject.name);
         Ok(Some(reasons::with_tokenless(finding, question)))

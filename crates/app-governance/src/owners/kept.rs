@@ -95,6 +95,10 @@ impl Owners {
             None => Losers::Everyone,
         };
         let records = if is_brief { Records::default() } else { self.review.records().await? };
+        let cause = match records.unreachable().next() {
+            Some(node) => format!("node {node} did not respond"),
+            None => "the access record is incomplete".to_owned(),
+        };
         let search = self.review.blocking(move |review| {
             let mut items = Vec::new();
             let omissions = review.kept_routes((&directory, losers), &loss, &records, &mut |kept| {
@@ -106,9 +110,7 @@ impl Owners {
         });
         let (items, omissions) = search.await?;
         if omissions.has_gaps {
-            request::notify(
-                "the access record is incomplete, so tokens and invitations that they created may be missing from the list",
-            );
+            request::notify(format!("{cause}, so credentials that they have may be missing from the list"));
         }
         if omissions.has_too_many {
             request::notify("there are too many people or tokens to examine all of them");

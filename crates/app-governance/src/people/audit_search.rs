@@ -5,8 +5,7 @@ use hyperion_vault_audit::Query;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::state::rights::Kind;
 
-use super::People;
-use super::names::Names;
+use super::{Names, People};
 use crate::record::{PAGE_WAIT, Reader};
 use crate::review::{Grant, Subject};
 

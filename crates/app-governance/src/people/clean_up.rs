@@ -16,6 +16,7 @@ use hyperion_vault_engine::Verb;
 use super::exposure::{Exposure, Item, Place, Step};
 use super::{Names, People};
 use crate::review::Subject;
+use crate::review::routes::Records;
 
 /// After this time, a request starts no further step, unless its caller follows the progress.
 const WORK_MAX: Duration = Duration::from_secs(45);
@@ -99,8 +100,7 @@ impl People {
 
     /// Returns their names without creating an entity for them.
     pub(super) fn stored_names(&self, person: &Subject) -> Result<Names, AppError> {
-        let entity = person.entity().filter(|_| person.id.is_some() || person.account.is_some());
-        self.names_of(person, entity.map(|resolved| &resolved.entity))
+        self.review.stored_names(person, &Records::default())
     }
 
     async fn perform(

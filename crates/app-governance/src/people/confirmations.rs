@@ -10,10 +10,11 @@ use hyperion_vault_core::policy::Principal;
 use minicbor::bytes::ByteArray;
 use sha2::{Digest, Sha256};
 
-use super::exposure::{Exposure, Place, WRITE_DELAY_MAX};
+use super::exposure::{Exposure, Place};
 use super::{Finding, Names, People};
 use crate::record::{Confirmation, Recorded, SignOff, Transfer, TransferKind, VersionMark};
 use crate::review::Subject;
+use crate::review::routes::holdings::WRITE_DELAY_MAX;
 
 /// The most items, and the most keys, that a request can name.
 const SELECTORS_MAX: usize = 1_000;

@@ -1,42 +1,27 @@
-//! Finds the tokens, secret IDs and second factors that a person created for others, and that outlive the person's logins.
+//! Finds the second factors that a person created for others, and the credentials whose creator is not recorded.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::ops::Range;
 
 use hyperion_vault_app::access::app_role_paths::AppRolePaths;
 use hyperion_vault_app::access::token_selection::TokenSelection;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::scan::scan_table;
 use hyperion_vault_core::auth::AppRoleSecretId;
-use hyperion_vault_core::name::TokenName;
-use hyperion_vault_core::policy::Principal;
-use hyperion_vault_core::service_token::Accessor;
-use hyperion_vault_core::state::command::{
-    BOOTSTRAP_TOKEN_NAME, RemoveSecretId, RevokeServiceToken, RevokeToken,
-};
+use hyperion_vault_core::state::StateFault;
+use hyperion_vault_core::state::command::BOOTSTRAP_TOKEN_NAME;
 use hyperion_vault_core::state::table::tokens;
 use hyperion_vault_core::state::token_index::{TokenGroups, TokenProfile};
-use hyperion_vault_core::state::{
-    Bearer, Command, Rows, StateFault, ancestors, find_bearer, service_token_live,
-};
 use hyperion_vault_core::time::Timestamp;
 
 use super::evidence::Evidence;
-use super::exposure::{Item, Place, State, Step, WRITE_DELAY_MAX};
-use super::holdings::{Holdings, id_of, write_near};
+use super::exposure::{Item, Place, State, Step};
 use super::{Names, People};
 use crate::record::{Credential, Recorded};
+use crate::review::routes::holdings::{Holdings, write_near};
 
-pub(super) const TOKEN: &str =
-    "A service that uses it needs a new one. Its child tokens and leases end with it.";
-const OWN_TOKEN: &str = "Your own token depends on it. Revoke it with another token.";
-const SECRET_ID: &str = "A service that uses it needs a new one. The tokens from its logins are listed too.";
-const DOUBTFUL: &str = "They may have it, for example because it stems from a login with a password that they set. Ask who \
-    uses it, and revoke it if in doubt.";
 const UNTRACED: &str =
     "Its creator is not recorded, and could be them. Ask who uses it, and revoke it if in doubt.";
-const UNNAMED_SECRET_ID: &str =
-    "They created a secret ID for this role at about that time, but an older release did not record which.";
-
 const SECOND_FACTOR: &str = "They generated its key. Its owner should replace it, or an admin reset it.";
 
 impl People {
@@ -58,57 +43,28 @@ impl People {
         Ok(items.collect())
     }
 
-    pub(super) fn created_tokens(
+    /// Lists the credentials without a known creator, from the part of an admin's time that the record misses.
+    pub(super) async fn untraced_credentials(
         &self,
-        caller: &Principal,
-        holdings: &Holdings,
+        names: &Names,
+        evidence: &Evidence,
+        listed: &[Item],
     ) -> Result<Vec<Item>, AppError> {
-        let view = self.replica.view();
-        let now = self.replica.now(&view)?;
-        let own =
-            find_bearer(&*view, &caller.fingerprint)?.map(|own| chain_names(&*view, own)).transpose()?;
-        let mut items = Vec::new();
-        for (credential, holding) in holdings.current() {
-            let Credential::Token(name) = credential else { continue };
-            let created_by = holding.at.time.max(self.replica.misdated_until()?);
-            let Some(token) = live_token(&*view, name, created_by, now)? else { continue };
-            let (kind, command) = match &token {
-                Bearer::Named(token) => {
-                    ("named token", Command::RevokeToken(RevokeToken { name: token.name.clone() }))
-                }
-                Bearer::Service(token) => (
-                    "service token",
-                    Command::RevokeServiceToken(RevokeServiceToken { accessor: token.grant.accessor }),
-                ),
-            };
-            let is_other = matches!(&token, Bearer::Named(token) if holdings.of_named(token).is_some_and(|held| !held.is_certain));
-            let verdict = if is_other || !holding.is_certain {
-                (State::Unverified, Step::Manual, DOUBTFUL)
-            } else if own.as_ref().is_some_and(|own| own.contains(name)) {
-                (State::Current, Step::Manual, OWN_TOKEN)
-            } else {
-                (State::Current, Step::Revoke(Box::new(command)), TOKEN)
-            };
-            let chain = chain_names(&*view, token)?;
-            let login =
-                chain.last().and_then(|oldest| holdings.now(&Credential::Token(oldest.clone()))?.source);
-            let sources = chain
-                .into_iter()
-                .skip(1)
-                .map(Credential::Token)
-                .chain(login)
-                .filter_map(|source| id_of(&source));
-            let item = Item::new(Place::Token(name.clone()), kind.to_owned(), holding.at.time, verdict);
-            items.push(Item { sources: sources.collect(), ..item });
+        let Some((period, entity)) = evidence.unrecorded().zip(names.entity.as_ref()) else {
+            return Ok(Vec::new());
+        };
+        if !self.identities.may_be_admin(entity)? {
+            return Ok(Vec::new());
         }
+        let mut items = self.untraced_secret_ids(evidence, period.clone()).await?;
+        items.extend(self.untraced_tokens(evidence, &period)?);
+        items.extend(self.untraced_orphans(evidence, period).await?);
+        let listed = BTreeSet::from_iter(listed.iter().map(|item| &item.place));
+        items.retain(|item| !listed.contains(&item.place));
         Ok(items)
     }
 
-    /// Lists the named tokens without a known creator, from the part of an admin's time that the record misses.
-    pub(super) fn untraced_tokens(&self, names: &Names, evidence: &Evidence) -> Result<Vec<Item>, AppError> {
-        let Some(period) = evidence.unrecorded().filter(|_| names.may_be_admin) else {
-            return Ok(Vec::new());
-        };
+    fn untraced_tokens(&self, evidence: &Evidence, period: &Range<Timestamp>) -> Result<Vec<Item>, AppError> {
         let view = self.replica.view();
         let now = self.replica.now(&view)?;
         let mut items = Vec::new();
@@ -131,15 +87,11 @@ impl People {
         Ok(items)
     }
 
-    /// The same for orphan tokens.
-    pub(super) async fn untraced_orphans(
+    async fn untraced_orphans(
         &self,
-        names: &Names,
         evidence: &Evidence,
+        period: Range<Timestamp>,
     ) -> Result<Vec<Item>, AppError> {
-        let Some(period) = evidence.unrecorded().filter(|_| names.may_be_admin) else {
-            return Ok(Vec::new());
-        };
         let recorded = evidence.recorded.clone();
         let since = period.start;
         let view = self.replica.view();
@@ -164,26 +116,12 @@ impl People {
         Ok(items.collect())
     }
 
-    pub(super) async fn created_secret_ids(
+    async fn untraced_secret_ids(
         &self,
-        names: &Names,
         evidence: &Evidence,
+        period: Range<Timestamp>,
     ) -> Result<Vec<Item>, AppError> {
-        let mut named = BTreeMap::new();
-        let mut unnamed = BTreeMap::new();
-        for (credential, holding) in evidence.holdings.current() {
-            if let Credential::SecretId(accessor) = credential {
-                named.insert(accessor.clone(), holding.is_certain);
-            } else if let Credential::UnnamedSecretId(role) = credential {
-                let times = evidence.holdings.occasions(credential).map(|at| at.time);
-                unnamed.insert(role.clone(), Vec::from_iter(times));
-            }
-        }
         let recorded = evidence.recorded.clone();
-        let unrecorded = evidence.unrecorded().filter(|_| names.may_be_admin);
-        if named.is_empty() && unnamed.is_empty() && unrecorded.is_none() {
-            return Ok(Vec::new());
-        }
         let view = self.replica.view();
         let now = self.replica.now(&view)?;
         let find = move || {
@@ -192,27 +130,17 @@ impl People {
             for id in scan_table::<AppRoleSecretId>(&*view) {
                 let id = id?;
                 let Some(role) = roles.of_usable(&id, now) else { continue };
-                let accessor = id.grant.accessor;
+                let accessor = id.grant.accessor.to_string();
                 let at = id.grant.created_at;
-                let is_near = |time: &Timestamp| time.since(at).max(at.since(*time)) <= WRITE_DELAY_MAX;
-                let is_certain = named.get(&accessor.to_string()).copied();
-                let verdict = if is_certain == Some(false) {
-                    (State::Unverified, Step::Manual, DOUBTFUL)
-                } else if is_certain.is_some() {
-                    let command = Command::RemoveSecretId(RemoveSecretId { role: id.grant.role, accessor });
-                    (State::Current, Step::Revoke(Box::new(command)), SECRET_ID)
-                } else if unnamed.get(&role.to_lowercase()).is_some_and(|times| times.iter().any(is_near)) {
-                    (State::Unverified, Step::Manual, UNNAMED_SECRET_ID)
-                } else if unrecorded.as_ref().is_some_and(|period| period.contains(&at))
-                    && !has_creator(&recorded, &Credential::SecretId(accessor.to_string()))
-                {
-                    (State::Unverified, Step::Manual, UNTRACED)
-                } else {
-                    continue;
-                };
-                let place = Place::SecretId(accessor.to_string());
-                let kind = format!("secret ID of {role}");
-                items.push(Item::new(place, kind, at, verdict));
+                if period.contains(&at) && !has_creator(&recorded, &Credential::SecretId(accessor.clone())) {
+                    let verdict = (State::Unverified, Step::Manual, UNTRACED);
+                    items.push(Item::new(
+                        Place::SecretId(accessor),
+                        format!("secret ID of {role}"),
+                        at,
+                        verdict,
+                    ));
+                }
             }
             Ok(items)
         };
@@ -223,34 +151,4 @@ impl People {
 /// An unreadable row names no creator, so that the credential is listed.
 fn has_creator(recorded: &Recorded, credential: &Credential) -> bool {
     recorded.credential(credential).is_ok_and(|history| !history.writes.is_empty())
-}
-
-/// Returns the valid token with this name or accessor, unless it is newer than the record of its creation.
-pub(super) fn live_token(
-    rows: &dyn Rows,
-    name: &str,
-    at: Timestamp,
-    now: Timestamp,
-) -> Result<Option<Bearer>, StateFault> {
-    let service =
-        Accessor::parse(name).map(|accessor| service_token_live(rows, &accessor, now)).transpose()?;
-    if let Some(token) = service.flatten() {
-        return Ok(Some(Bearer::Service(Box::new(token))));
-    }
-    let named = TokenName::parse(name).ok().map(|name| tokens::get(rows, &name)).transpose()?.flatten();
-    let named = named.filter(|token| token.is_live(now) && token.created_at <= at.plus(WRITE_DELAY_MAX));
-    Ok(named.map(|token| Bearer::Named(Box::new(token))))
-}
-
-/// Returns the names and accessors of a token and its ancestors, the oldest last.
-fn chain_names(rows: &dyn Rows, token: Bearer) -> Result<Vec<String>, StateFault> {
-    let parent = if let Bearer::Service(token) = &token { token.grant.parent } else { None };
-    let names =
-        [token].into_iter().chain(ancestors(rows, parent)?.into_iter().flatten()).map(
-            |bearer| match bearer {
-                Bearer::Named(token) => token.name.to_string(),
-                Bearer::Service(token) => token.grant.accessor.to_string(),
-            },
-        );
-    Ok(names.collect())
 }

@@ -10,9 +10,10 @@ use hyperion_vault_engine::{Disclosure, Engine, Exposure, Field, Resource, Route
 
 use super::disclosures::Disclosures;
 use super::evidence::Evidence;
-use super::exposure::{Item, Place, State, Step, WRITE_DELAY_MAX};
+use super::exposure::{Item, Place, State, Step};
 use super::{Finding, People};
 use crate::record::Verdict;
+use crate::review::routes::holdings::WRITE_DELAY_MAX;
 
 const USED: &str = "They obtained results from it, but not its secret.";
 const MISSING: &str = "It is no longer in the vault. Make sure that its secret no longer works.";

@@ -10,15 +10,12 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::AuthName;
 use hyperion_vault_core::policy::{Principal, SecretPermit};
 use hyperion_vault_core::state::Command;
-use hyperion_vault_core::time::{Seconds, Timestamp};
+use hyperion_vault_core::time::Timestamp;
 
 use super::evidence::Evidence;
 use super::{Finding, Names, People, certificates, findings};
 use crate::record::Coverage;
 use crate::review::Subject;
-
-/// A change is audited before it is applied, and by another clock.
-pub(super) const WRITE_DELAY_MAX: Seconds = Seconds::new(60);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum State {
@@ -273,12 +270,9 @@ impl People {
     ) -> Result<Exposure, AppError> {
         let (mut items, findings) = Box::pin(self.disclosed_items(caller, evidence, audit)).await?;
         items.extend(self.valid_certificates(names, evidence, audit).await?);
-        items.extend(self.created_tokens(caller, &evidence.holdings)?);
-        items.extend(self.route_items(person, names, &items)?);
-        items.extend(self.untraced_tokens(names, evidence)?);
-        items.extend(self.known_settings(names, &evidence.holdings)?);
-        items.extend(self.untraced_orphans(names, evidence).await?);
-        items.extend(self.created_secret_ids(names, evidence).await?);
+        items.extend(self.route_items(caller, person, &evidence.made)?);
+        items.extend(self.outside_credentials(&evidence.holdings)?);
+        items.extend(Box::pin(self.untraced_credentials(names, evidence, &items)).await?);
         items.extend(self.created_factors(names, &evidence.holdings).await?);
         let mut exposure = Exposure::new(items, findings, evidence);
         exposure.doubts.extend(certificates::gap(evidence));

@@ -23,10 +23,11 @@ use self::verdicts::Judged;
 use super::confirmations::Confirmations;
 use super::disclosures::{Disclosures, reopen_during_grace};
 use super::evidence::Evidence;
-use super::exposure::{Item, Place, State, Step, WRITE_DELAY_MAX};
+use super::exposure::{Item, Place, State, Step};
 use super::lineage::{Trace, families};
 use super::{Finding, People};
 use crate::record::{Seen, VersionMark};
+use crate::review::routes::holdings::WRITE_DELAY_MAX;
 
 /// A record without a version may refer to one that was created this much later.
 const UNSPECIFIED_SLACK: Seconds = Seconds::new(2);

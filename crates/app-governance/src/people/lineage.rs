@@ -9,8 +9,8 @@ use hyperion_vault_core::time::Timestamp;
 
 use super::disclosures::Disclosures;
 use super::evidence::Evidence;
-use super::holdings::Holdings;
 use crate::record::{Seen, Stamp, Transfer, TransferKind};
+use crate::review::routes::holdings::Holdings;
 
 /// A secret under its latest path.
 #[derive(Clone, Default)]

@@ -25,9 +25,9 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 
 use self::people::Roster;
 use super::People;
-use super::credentials::live_token;
 use super::exposure::{Place, coverage_gaps};
 use crate::record::{PAGE_WAIT, REPORT_WAIT, Reader, Reading, Recorded, TransferKind};
+use crate::review::routes::live_token;
 
 const FOLDER_SECRETS_MAX: usize = 2_000;
 

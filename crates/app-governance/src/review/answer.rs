@@ -4,10 +4,10 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::policy::{Attempt, Decision, Operation};
 use hyperion_vault_core::project::Project;
 
-use super::routes::{Gives, Made, Route, Rules, Source, Sources, routes};
+use super::routes::{Gives, Made, Route, Rules, Shortlist, Source, Sources, routes};
 use super::{AccessReview, Finding, Question, Reason, Subject, Verdict};
 
-const GAPS: &str = "the access record is incomplete, so they may have created further tokens or invitations";
+const GAPS: &str = "the access record is incomplete, so they may have further credentials";
 
 /// A question, with the projects that its answers depend on.
 pub(super) struct Asked<'a> {
@@ -46,11 +46,16 @@ impl AccessReview {
         }
         let mut rules = Rules::new(self, asked.projects);
         let mut ownership = None;
+        let mut shortlist = Shortlist::new(made);
         for route in &all {
+            if shortlist.omits(route) {
+                continue;
+            }
             let is_ownership = matches!(route.source, Source::Ownership(..));
             // The decision has covered the roles and policies that are in effect.
             let is_decided = finding.is_allowed || (route.grant().is_some() && !route.is_suspended());
             if (is_ownership || !is_decided) && rules.of(route)?.iter().any(|gives| asked.is_given(gives)) {
+                shortlist.add(route);
                 let reason = note(asked.describe(route));
                 if is_ownership && !route.is_suspended() {
                     ownership.get_or_insert_with(|| reason.clone());
@@ -97,7 +102,7 @@ impl Asked<'_> {
             | Source::Group { .. }
             | Source::Credential(..)
             | Source::Token(_)
-            | Source::Invitation(_) => format!("can get this access through {}", route.describe()),
+            | Source::OtherLogin(_) => format!("can get this access through {}", route.describe()),
         };
         if route.is_suspended() { format!("once enabled again, {text}") } else { text }
     }

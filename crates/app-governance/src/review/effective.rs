@@ -15,6 +15,7 @@ use hyperion_vault_core::state::table::secrets;
 use super::concern::Concerned;
 use super::focus::Focus;
 use super::reasons::alone;
+use super::routes::{Route, Source, Sources, routes};
 use super::subject::Rights;
 use super::{AccessReview, Grant, Question, Scope, Subject, SubjectKind};
 use crate::projects::{Child, unadopted};
@@ -167,7 +168,7 @@ impl<'a> Survey<'a> {
     }
 
     fn examine(&mut self, subject: &Subject) -> Result<Vec<Effective>, AppError> {
-        let held = holdings(subject);
+        let held = own_grants(subject);
         held.iter().try_for_each(|(grant, _)| self.learn(grant))?;
         let mut found = Vec::new();
         for (index, probe) in self.probes.iter().enumerate() {
@@ -277,24 +278,25 @@ fn is_role_of(environment: Option<&Environment>, grant: &Grant) -> bool {
 
 /// Returns what the subject holds itself, with how it holds it unless that is a lasting grant. A login role or group
 /// mapping stands for those who log in through it.
-fn holdings(subject: &Subject) -> BTreeSet<(Grant, Option<&'static str>)> {
-    let of_token = |rights: &Rights| {
-        Rights { roles: rights.roles.clone(), policies: rights.policies.clone(), ..Rights::default() }
-            .grants()
+fn own_grants(subject: &Subject) -> BTreeSet<(Grant, Option<&'static str>)> {
+    let own = |route: Route<'_>| {
+        let how = match route.source {
+            Source::Login(_) if subject.has_own_row() => None,
+            // A machine has no next login to compare with.
+            Source::Tokens(_) if subject.kind != SubjectKind::Machine => Some("an earlier login"),
+            Source::Assigned(_) => None,
+            Source::Temporary(_) => Some("temporary access"),
+            // Each of these has a row of its own, or is no right to ask for a secret.
+            Source::Login(_)
+            | Source::Tokens(_)
+            | Source::Group { .. }
+            | Source::Ownership(..)
+            | Source::Credential(..)
+            | Source::OtherLogin(_)
+            | Source::Token(_)
+            | Source::OneTime(_) => return None,
+        };
+        Some((route.grant()?, how))
     };
-    let next = subject.rights.first().map(of_token).unwrap_or_default();
-    let mut held =
-        BTreeSet::from_iter(next.iter().filter(|_| subject.has_own_row()).map(|it| (it.clone(), None)));
-    // A machine has no next login to compare with.
-    let sessions = subject.rights.iter().skip(1).filter(|_| subject.kind != SubjectKind::Machine);
-    let earlier = sessions.flat_map(of_token).filter(|grant| !next.contains(grant));
-    held.extend(earlier.map(|grant| (grant, Some("an earlier login"))));
-    if let Some(record) = subject.record() {
-        held.extend(record.roles().iter().map(|role| (Grant::Role(role.clone()), None)));
-        held.extend(record.policies.iter().map(|policy| (Grant::Policy(policy.clone()), None)));
-        let in_force = subject.rights.iter().flat_map(|rights| &rights.temporary);
-        let own = in_force.filter(|grant| record.temporary_grants().contains(grant));
-        held.extend(own.map(|grant| (Grant::Role(grant.role.clone()), Some("temporary access"))));
-    }
-    held
+    routes(&[subject], Sources::default()).into_iter().filter_map(own).collect()
 }

@@ -61,6 +61,18 @@ impl AccessReview {
         self.load_for(scope, Focus { logins: Some(test), rights: None, is_on_people: true })
     }
 
+    /// Has the users and login roles with these names, each as `METHOD/NAME` in lower case.
+    pub(super) fn load_exact(&self, names: &BTreeSet<String>) -> Result<Directory, AppError> {
+        let logins = |_, login: &Naming<'_>| {
+            login.path.is_some_and(|path| names.contains(&format!("{path}/{}", login.name).to_lowercase()))
+        };
+        let rights = |subject: &Subject, _: &Rights| Ok(names.contains(&subject.name.to_lowercase()));
+        self.load_for(
+            Scope::People,
+            Focus { logins: Some(&logins), rights: Some(&rights), is_on_people: false },
+        )
+    }
+
     /// Has all subjects that `who` can mean.
     pub(crate) fn load_named(&self, scope: Scope, who: &str) -> Result<Directory, AppError> {
         self.load_named_and(scope, who, &|_| false)

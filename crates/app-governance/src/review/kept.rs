@@ -2,6 +2,8 @@
 
 mod loss;
 
+use std::collections::BTreeSet;
+
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::identity::{Alias, IdentityId};
 use hyperion_vault_core::project::Project;
@@ -9,7 +11,7 @@ use hyperion_vault_core::project::Project;
 pub(crate) use loss::Loss;
 
 use super::focus::Focus;
-use super::routes::{Gives, Records, Route, Rules, Source, Sources, routes};
+use super::routes::{Gives, Records, Route, Rules, Shortlist, Source, Sources, linked_by_entity, routes};
 use super::subject::Rights;
 use super::{AccessReview, Directory, Grant, Scope, Subject, SubjectKind};
 
@@ -39,7 +41,7 @@ pub(crate) enum Losers {
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Omissions {
     pub has_too_many: bool,
-    /// Whether the access record may lack tokens and invitations that they created.
+    /// Whether the access record may lack credentials that they have.
     pub has_gaps: bool,
 }
 
@@ -104,7 +106,6 @@ impl AccessReview {
             count: 0,
             omissions,
         };
-        let people = directory.subjects.iter().filter(|it| it.kind == SubjectKind::Person);
         match losers {
             Losers::One(subject) => {
                 let logins = self.with_linked(directory, *subject)?;
@@ -114,23 +115,41 @@ impl AccessReview {
                 search.examine(&[&*group], &[])?;
                 // What the group and those above it give is listed once, and not again for each member.
                 let listed = Vec::from_iter(group.entity().iter().flat_map(|it| &it.groups).map(|it| it.id));
-                for member in people.filter(|person| is_member(person, &group)) {
-                    if !search.stays_owner(member, &listed) {
-                        search.examine(&[member], &listed)?;
+                for member in people(directory, |person| is_member(person, &group)) {
+                    if !search.stays_owner(&member, &listed) {
+                        search.examine(&member, &listed)?;
                     }
                 }
             }
             Losers::Everyone => {
                 let deleted = Vec::from_iter(loss.groups.iter().filter_map(|group| group.id));
-                let is_affected = |person: &&Subject| {
+                let is_affected = |person: &Subject| {
                     loss.grants.iter().any(|grant| person.holds(grant))
                         || loss.groups.iter().any(|group| is_member(person, group))
                 };
-                people.filter(is_affected).try_for_each(|person| search.examine(&[person], &deleted))?;
+                people(directory, is_affected)
+                    .iter()
+                    .try_for_each(|logins| search.examine(logins, &deleted))?;
             }
         }
         Ok(search.omissions)
     }
+}
+
+/// Returns all linked logins of each person who has a selected one.
+fn people(directory: &Directory, is_selected: impl Fn(&Subject) -> bool) -> Vec<Vec<&Subject>> {
+    let by_entity = linked_by_entity(&directory.subjects);
+    let mut seen = BTreeSet::new();
+    let mut found = Vec::new();
+    for person in directory.subjects.iter().filter(|it| it.kind == SubjectKind::Person && is_selected(it)) {
+        // The people of a federation share an entity.
+        let id = person.id.filter(|_| person.sso_user.is_none());
+        if id.is_none_or(|id| seen.insert(id)) {
+            let linked = id.and_then(|id| by_entity.get(&id)).into_iter().flatten().copied();
+            found.push([person].into_iter().chain(linked.filter(|it| it.method != person.method)).collect());
+        }
+    }
+    found
 }
 
 struct Search<'a> {
@@ -147,15 +166,13 @@ struct Search<'a> {
 
 impl Search<'_> {
     fn examine(&mut self, logins: &[&Subject], without: &[IdentityId]) -> Result<(), AppError> {
-        if self.count >= ROUTES_MAX {
-            self.omissions.has_too_many = true;
-            return Ok(());
-        }
-        let made = self.review.made_with(logins, self.records)?;
+        let Some(first) = logins.first().filter(|_| !self.is_full()) else { return Ok(()) };
+        let made = self.review.made_with(first, self.records)?;
+        let mut shortlist = Shortlist::new(Some(&made));
         self.omissions.has_gaps |= made.has_gaps;
         let mut rules = Rules::new(self.review, self.projects);
         for route in routes(logins, Sources { projects: self.projects, made: Some(&made), without }) {
-            if self.is_left_out(&route) {
+            if self.is_left_out(&route) || shortlist.omits(&route) {
                 continue;
             }
             let gives = rules.of(&route)?;
@@ -164,6 +181,10 @@ impl Search<'_> {
                 access.extend(self.review.parts_given(self.loss, each)?);
             }
             if !access.is_empty() {
+                if self.is_full() {
+                    break;
+                }
+                shortlist.add(&route);
                 let is_wider = self.is_wider(&route, &gives);
                 let layer_of = self.layer_of(&route);
                 self.count += 1;
@@ -171,6 +192,12 @@ impl Search<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Notes that something is omitted if there is no room for it.
+    fn is_full(&mut self) -> bool {
+        self.omissions.has_too_many |= self.count >= ROUTES_MAX;
+        self.count >= ROUTES_MAX
     }
 
     fn is_left_out(&self, route: &Route<'_>) -> bool {
@@ -197,10 +224,11 @@ impl Search<'_> {
         match route.source {
             // What a remaining owner has created serves the project's programs and people.
             Source::Credential(project, _) => still_owns(project) || exceeds_loss(false),
-            Source::Invitation(user) => {
+            // A program or a colleague may depend on any other credential.
+            Source::OtherLogin(_) => route.invitee().is_none_or(|user| {
                 let mut owned = self.projects.iter().filter(|project| still_owns(project));
                 owned.any(|project| user.has_role_of(project)) || exceeds_loss(true)
-            }
+            }),
             // A group may also have other roles, own projects, or require a second factor. A token may serve a colleague.
             Source::Group { .. } | Source::Ownership(..) | Source::Token(_) => true,
             // A new login brings back whatever they are still entitled to.
@@ -223,10 +251,10 @@ impl Search<'_> {
     }
 
     /// A member who owns the project in another way loses nothing when the group is removed from its owners.
-    fn stays_owner(&self, member: &Subject, without: &[IdentityId]) -> bool {
+    fn stays_owner(&self, member: &[&Subject], without: &[IdentityId]) -> bool {
         let is_lost_ownership = |route: &Route<'_>| matches!(route.source, Source::Ownership(project, _) if self.loss.ownership == Some(project.id));
         self.loss.ownership.is_some()
-            && routes(&[member], Sources { projects: self.projects, made: None, without })
+            && routes(member, Sources { projects: self.projects, made: None, without })
                 .iter()
                 .any(is_lost_ownership)
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hyperion_vault_app::access::auth_mounts::AuthMounts;
 use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::engines::Engines;
 use hyperion_vault_app::error::AppError;
@@ -93,6 +94,7 @@ pub struct Questions {
     pub secret_mounts: Arc<SecretMounts>,
     pub engines: Arc<Engines>,
     pub logins: Arc<Logins>,
+    pub auth_methods: AuthMounts,
     pub fixed_routes: FixedRoutes,
     pub serves_vault_api: bool,
 }

@@ -6,8 +6,11 @@
 mod describe;
 mod ending;
 mod gives;
+pub(crate) mod holdings;
 mod logins;
 mod made;
+mod names;
+mod shortlist;
 mod summary;
 
 use std::collections::BTreeSet;
@@ -15,12 +18,17 @@ use std::collections::BTreeSet;
 use hyperion_vault_app::access::ownership::is_owner;
 use hyperion_vault_core::identity::{Identity, IdentityId, ResolvedEntity, TemporaryGrant};
 use hyperion_vault_core::project::Project;
+use hyperion_vault_core::state::Bearer;
 use hyperion_vault_core::time::Timestamp;
 
 pub(crate) use ending::Ending;
 pub(super) use gives::{Gives, Rules};
 pub(super) use logins::linked_by_entity;
-pub(crate) use made::{Made, MadeCredential, OneTime, Records};
+pub(crate) use made::{
+    HeldToken, LoginCredential, Made, MadeCredential, OneTime, OtherLogin, Records, chain_names, live_token,
+};
+pub(crate) use names::Names;
+pub(super) use shortlist::Shortlist;
 
 use super::subject::Rights;
 use super::{Grant, Subject, SubjectKind};
@@ -51,10 +59,10 @@ pub(crate) enum Source<'a> {
     Ownership(&'a Project, Option<Membership<'a>>),
     /// A token or CI login that they created in a project.
     Credential(&'a Project, &'a MadeCredential),
-    /// An independent token that they created outside a project.
-    Token(&'a Subject),
-    /// The user whom they invited, and who has no password yet. They may have kept the link.
-    Invitation(&'a Subject),
+    /// A password, invitation, role ID or secret ID with which they can log in as someone else.
+    OtherLogin(&'a OtherLogin),
+    /// A token that they created, or that stems from another of these credentials. It follows that credential.
+    Token(&'a HeldToken),
     /// An unopened share or wrapped response that they created.
     OneTime(&'a OneTime),
 }
@@ -95,8 +103,8 @@ pub(crate) fn routes<'a>(logins: &[&'a Subject], sources: Sources<'a>) -> Vec<Ro
             Some(Source::Credential(project, credential))
         });
         let all = credentials
+            .chain(made.logins.iter().map(Source::OtherLogin))
             .chain(made.tokens.iter().map(Source::Token))
-            .chain(made.invitees.iter().map(Source::Invitation))
             .chain(made.one_time.iter().map(Source::OneTime));
         found.extend(all.map(|source| Route { holder, source, token: None }));
     }
@@ -115,7 +123,7 @@ impl Route<'_> {
             Source::Ownership(..)
             | Source::Credential(..)
             | Source::Token(_)
-            | Source::Invitation(_)
+            | Source::OtherLogin(_)
             | Source::OneTime(_) => None,
         }
     }
@@ -126,10 +134,14 @@ impl Route<'_> {
             Source::Temporary(grant) => Some(grant.ends_at),
             Source::Group { ends_at, .. } => *ends_at,
             Source::Credential(_, credential) => credential.expires_at,
-            Source::Token(token) => token.rights.first()?.named.as_ref()?.expires_at,
+            Source::Token(HeldToken { bearer: Bearer::Named(token), .. }) => token.expires_at,
+            Source::OtherLogin(OtherLogin { kind: LoginCredential::SecretId { expires_at, .. }, .. }) => {
+                *expires_at
+            }
             Source::OneTime(value) => Some(value.expires_at),
             // Whoever opens the link of an invitation as a share can put its content into a new one.
-            Source::Invitation(_)
+            Source::OtherLogin(_)
+            | Source::Token(_)
             | Source::Login(_)
             | Source::Tokens(_)
             | Source::Assigned(_)
@@ -146,9 +158,16 @@ impl Route<'_> {
             | Source::Temporary(_)
             | Source::Group { .. } => self.token.is_some_and(Rights::is_disabled),
             Source::Ownership(..) => self.holder.is_disabled(),
-            Source::Token(subject) | Source::Invitation(subject) => subject.is_disabled(),
+            Source::OtherLogin(login) => login.subject.as_ref().is_some_and(Subject::is_disabled),
+            Source::Token(token) => token.is_suspended,
             Source::Credential(..) | Source::OneTime(_) => false,
         }
+    }
+
+    /// The user whom they invited, and who has no password yet. They may have kept the link.
+    pub(crate) fn invitee(&self) -> Option<&Subject> {
+        let Source::OtherLogin(login) = self.source else { return None };
+        login.subject.as_ref().filter(|_| matches!(login.kind, LoginCredential::Invitation(..)))
     }
 
     /// The group through which the holder has it.
@@ -162,7 +181,7 @@ impl Route<'_> {
             | Source::Temporary(_)
             | Source::Credential(..)
             | Source::Token(_)
-            | Source::Invitation(_)
+            | Source::OtherLogin(_)
             | Source::OneTime(_) => None,
         }
     }

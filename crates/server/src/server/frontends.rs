@@ -324,6 +324,7 @@ impl Components {
             secret_mounts: self.secret_mounts(),
             engines: Arc::clone(&self.engines),
             logins: Arc::clone(logins),
+            auth_methods: self.auth_methods(),
             fixed_routes: hyperion_vault_compat::route_rule,
             serves_vault_api: settings.access.serves_vault_api,
         };

@@ -269,6 +269,7 @@ impl Parts {
             secret_mounts: secret_mounts.clone(),
             engines: engines.clone(),
             logins: logins.clone(),
+            auth_methods: AuthMounts::new(replica.clone(), settings.clone(), entropy.clone()),
             fixed_routes: hyperion_vault_compat::route_rule,
             serves_vault_api: true,
         };

@@ -59,6 +59,7 @@ impl Owners {
             | Ending::LeaveGroup(_)
             | Ending::RemoveOwner(_)
             | Ending::RevokeCredential(..)
+            | Ending::RemoveSecretId(_)
             | Ending::RevokeNamedToken(_) => self.apply_ending(holder, ending, permit, audit).await,
         }
     }
@@ -102,6 +103,7 @@ impl Owners {
                 None => None,
             },
             Ending::RevokeNamedToken(name) => Some(Command::RevokeToken(RevokeToken { name: name.clone() })),
+            Ending::RemoveSecretId(removal) => Some(Command::RemoveSecretId(removal.clone())),
             Ending::RemoveOwner(project) => {
                 let mut project = self.current(view, project)?;
                 let ids = ids_of(holder);
@@ -140,6 +142,7 @@ fn audited(holder: &Subject, ending: &Ending) -> (Action, String) {
         Ending::RevokeCredential(_, credential) => (Action::TokenRevoke, credential.row.full_name()),
         Ending::RevokeNamedToken(name) => (Action::TokenRevoke, name.to_string()),
         Ending::RevokeServiceToken(accessor) => (Action::TokenRevoke, accessor.to_string()),
+        Ending::RemoveSecretId(removal) => (Action::SecretIdWrite, removal.accessor.to_string()),
         Ending::RevokeTokensWith(_) => (Action::TokenRevoke, holder),
         Ending::RemoveOwner(project) => (Action::ProjectOwners, project.folder.to_string()),
         Ending::RemoveOneTime(accessor, _) => (Action::ShareRevoke, accessor.to_string()),

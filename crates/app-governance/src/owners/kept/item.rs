@@ -96,7 +96,9 @@ impl Viewer {
             Source::Temporary(grant) => (grant.project == project.id, HIDDEN_RIGHT),
             Source::Ownership(other, _) => (other.id == project.id, HIDDEN_RIGHT),
             Source::Credential(other, _) => (other.id == project.id, HIDDEN_CREDENTIAL),
-            Source::Invitation(user) => (user.has_role_of(project), HIDDEN_CREDENTIAL),
+            Source::OtherLogin(_) => {
+                (route.invitee().is_some_and(|user| user.has_role_of(project)), HIDDEN_CREDENTIAL)
+            }
             Source::Token(_) | Source::OneTime(_) => (false, HIDDEN_CREDENTIAL),
         };
         (!is_visible).then_some(instead)
@@ -109,7 +111,7 @@ impl Viewer {
             Viewer::Owner(_) => match route.source {
                 Source::Temporary(_) | Source::Credential(..) => true,
                 // A role that an admin has widened is not an owner's to take.
-                Source::Login(_) | Source::Assigned(_) | Source::Invitation(_) => !is_wider,
+                Source::Login(_) | Source::Assigned(_) | Source::OtherLogin(_) => !is_wider,
                 Source::Tokens(_)
                 | Source::Group { .. }
                 | Source::Ownership(..)

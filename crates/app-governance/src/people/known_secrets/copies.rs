@@ -9,7 +9,7 @@ use hyperion_vault_core::project::ProjectId;
 use hyperion_vault_core::time::Timestamp;
 
 use super::{Environments, Member, Seen, Stored, Trace, UNSPECIFIED_SLACK, WRITE_DELAY_MAX};
-use crate::people::holdings::Holdings;
+use crate::review::routes::holdings::Holdings;
 
 /// A secret of a family.
 pub(super) struct Relative<'a> {

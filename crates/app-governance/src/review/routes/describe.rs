@@ -3,7 +3,7 @@
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_core::project_credential::CredentialRow;
 
-use super::{Membership, Route, Source};
+use super::{LoginCredential, Membership, OtherLogin, Route, Source};
 use crate::review::Grant;
 use crate::review::temporary::terms;
 
@@ -32,8 +32,11 @@ impl Route<'_> {
                 };
                 format!("the {kind} {} that they created in {}", made.credential.name, project.folder)
             }
-            Source::Token(token) => format!("the token {} that they created", token.name),
-            Source::Invitation(user) => format!("the open invitation of {} that they issued", user.name),
+            Source::Token(token) if token.is_certain && token.sources.is_empty() => {
+                format!("the token {} that they created", token.name)
+            }
+            Source::Token(token) => format!("the token {} that they may have", token.name),
+            Source::OtherLogin(login) => login.describe(),
             Source::OneTime(value) => {
                 let name = match &value.wrapped_path {
                     Some(path) => format!("wrapped response {} from {path}", value.accessor),
@@ -42,6 +45,24 @@ impl Route<'_> {
                 format!("the {name} that they created, until {}", rfc3339(value.expires_at))
             }
         }
+    }
+}
+
+impl OtherLogin {
+    fn describe(&self) -> String {
+        let (what, certain) = match &self.kind {
+            LoginCredential::Invitation(..) => ("open invitation".to_owned(), "issued"),
+            LoginCredential::Stored(_) if self.credential.user().is_some() => ("password".to_owned(), "set"),
+            LoginCredential::Stored(_) => ("role ID".to_owned(), "know"),
+            LoginCredential::SecretId { removal, .. } => {
+                (format!("secret ID {}", removal.accessor), "created")
+            }
+        };
+        format!(
+            "the {what} of {} that they {}",
+            self.name,
+            if self.is_certain { certain } else { "may know" }
+        )
     }
 }
 

@@ -6,9 +6,11 @@ use hyperion_vault_core::name::TokenName;
 use hyperion_vault_core::project::Project;
 use hyperion_vault_core::project_credential::ProjectCredential;
 use hyperion_vault_core::service_token::Accessor;
+use hyperion_vault_core::state::Bearer;
+use hyperion_vault_core::state::command::RemoveSecretId;
 use hyperion_vault_core::token::TokenFingerprint;
 
-use super::{Route, Source};
+use super::{LoginCredential, Route, Source};
 use crate::review::{Grant, Subject, SubjectKind};
 
 pub(crate) enum Ending {
@@ -24,11 +26,12 @@ pub(crate) enum Ending {
     RevokeServiceToken(Accessor),
     /// The auth method and the user.
     EndInvitation(AuthName, AuthName),
+    RemoveSecretId(RemoveSecretId),
     RemoveOneTime(Accessor, TokenFingerprint),
 }
 
 impl Route<'_> {
-    /// Returns `None` if only a change to a shared login role or at the identity provider ends it.
+    /// Returns `None` if only a new password or role ID, or a change to a shared login role or at the identity provider, ends it.
     pub(crate) fn ending(&self) -> Option<Ending> {
         Some(match &self.source {
             Source::Login(Grant::Policy(name)) if name.is_default() => return None,
@@ -43,17 +46,17 @@ impl Route<'_> {
             Source::Credential(project, made) => {
                 Ending::RevokeCredential(Box::new((*project).clone()), Box::new(made.credential.clone()))
             }
-            Source::Token(token) => {
-                let rights = token.rights.first()?;
-                match &rights.named {
-                    Some(named) => Ending::RevokeNamedToken(named.name.clone()),
-                    None => Ending::RevokeServiceToken(rights.session?),
+            Source::Token(token) => match &token.bearer {
+                Bearer::Named(named) => Ending::RevokeNamedToken(named.name.clone()),
+                Bearer::Service(service) => Ending::RevokeServiceToken(service.grant.accessor),
+            },
+            Source::OtherLogin(login) => match &login.kind {
+                LoginCredential::Stored(_) => return None,
+                LoginCredential::Invitation(mount, user) => {
+                    Ending::EndInvitation(mount.clone(), user.clone())
                 }
-            }
-            Source::Invitation(user) => {
-                let (mount, _) = user.method.clone()?;
-                Ending::EndInvitation(mount, AuthName::parse(user.short_name()).ok()?)
-            }
+                LoginCredential::SecretId { removal, .. } => Ending::RemoveSecretId(removal.clone()),
+            },
             Source::OneTime(value) => Ending::RemoveOneTime(value.accessor, value.fingerprint),
         })
     }

@@ -9,9 +9,10 @@ use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::KvVersion;
 use hyperion_vault_core::policy::Acl;
 use hyperion_vault_core::project::Project;
+use hyperion_vault_core::state::Bearer;
 use hyperion_vault_core::state::table::secrets;
 
-use super::{Route, Source, Sources, routes};
+use super::{HeldToken, Route, Source, Sources, routes};
 use crate::review::reasons::alone;
 use crate::review::subject::Rights;
 use crate::review::{AccessReview, Grant};
@@ -55,12 +56,11 @@ impl<'a> Rules<'a> {
             Source::Credential(_, made) => {
                 self.of_token(&Rights::of_grant(&Grant::Role(made.credential.role.clone())))?
             }
-            Source::Token(token) => {
-                token.rights.first().map(|rights| self.of_token(rights)).transpose()?.flatten()
-            }
-            Source::Invitation(user) => {
+            Source::Token(token) => self.of_held(token)?,
+            Source::OtherLogin(login) => {
                 let mut all = Vec::new();
-                for own in routes(&[user], Sources { projects: self.projects, ..Sources::default() }) {
+                let subject = Vec::from_iter(&login.subject);
+                for own in routes(&subject, Sources { projects: self.projects, ..Sources::default() }) {
                     all.extend(self.of(&own)?);
                 }
                 return Ok(all);
@@ -83,6 +83,19 @@ impl<'a> Rules<'a> {
         let is_default = matches!(&route.source, Source::Login(Grant::Policy(name)) if name.is_default() || name.as_str() == BASE_POLICY);
         let own = self.review.acl(&alone(&grant, token))?;
         Ok(own.zip(combined).map(|(own, combined)| Gives::Requests { own, combined, is_default }))
+    }
+
+    fn of_held(&self, token: &HeldToken) -> Result<Option<Gives<'a>>, AppError> {
+        let rights = match &token.bearer {
+            Bearer::Named(named) if self.review.grants.is_authentic(&**named)? => {
+                Some(Rights { named: Some(Arc::new((**named).clone())), ..Rights::default() })
+            }
+            Bearer::Named(_) => None,
+            Bearer::Service(_) => {
+                self.review.session_subject(&token.name)?.and_then(|mut it| it.rights.pop())
+            }
+        };
+        rights.map_or(Ok(None), |rights| self.of_token(&rights))
     }
 
     fn of_token(&self, rights: &Rights) -> Result<Option<Gives<'a>>, AppError> {

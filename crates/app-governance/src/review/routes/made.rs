@@ -1,42 +1,46 @@
-//! Finds what a person has created and could still use: tokens, CI logins, invitations, shares and wrapped responses.
-//!
-//! Each is looked up by its name, so the cost does not grow with the number of other tokens.
+//! Finds the credentials that a person has created or come to know, and the values that they have set aside.
+
+mod logins;
+mod tokens;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::OnceLock;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::one_time::SHARE_PATH;
-use hyperion_vault_core::auth::AuthName;
-use hyperion_vault_core::identity::{IdentityId, Naming};
-use hyperion_vault_core::name::TokenName;
+use hyperion_vault_core::identity::IdentityId;
 use hyperion_vault_core::project::ProjectId;
 use hyperion_vault_core::project_credential::{CredentialRow, ProjectCredential};
 use hyperion_vault_core::service_token::Accessor;
+use hyperion_vault_core::state::Rows;
 use hyperion_vault_core::state::table::one_time::{self, OneTimeResponse};
-use hyperion_vault_core::state::table::{service_tokens, tokens};
-use hyperion_vault_core::time::{Seconds, Timestamp};
+use hyperion_vault_core::state::table::tokens as named_tokens;
+use hyperion_vault_core::state::token_index::TokenGroups;
+use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_core::usage::Owner;
 
+pub(crate) use logins::{LoginCredential, OtherLogin};
+pub(crate) use tokens::{HeldToken, chain_names, live_token};
+
+use super::holdings::{Holdings, WRITE_DELAY_MAX, id_of};
+use super::names::{Methods, Names};
 use crate::projects::credentials::revocation;
-use crate::record::{Credential, PAGE_WAIT, Reader, Recorded, Stamp};
-use crate::review::subject::Rights;
-use crate::review::{AccessReview, Scope, Subject, SubjectKind};
+use crate::record::{Confirmation, Credential, PAGE_WAIT, Reader, Recorded, Verdict};
+use crate::review::{AccessReview, Subject, SubjectKind};
 
-/// A token that was created longer than this after the request has only reused the name.
-const CREATION_DELAY_MAX: Seconds = Seconds::new(60);
-
-/// Recognizes a person by the login and the entity that a record has.
-type IsCreator<'a> = &'a dyn Fn(&str, Option<IdentityId>) -> bool;
+/// Recognizes a person by the login, the entity and the time that a record has.
+type IsCreator<'a> = &'a dyn Fn(&str, Option<IdentityId>, Timestamp) -> bool;
 
 #[derive(Default)]
 pub(crate) struct Made {
     pub(super) credentials: Vec<MadeCredential>,
-    pub(super) tokens: Vec<Subject>,
-    pub(super) invitees: Vec<Subject>,
+    pub(super) logins: Vec<OtherLogin>,
+    pub(super) tokens: Vec<HeldToken>,
     pub(super) one_time: Vec<OneTime>,
-    /// Whether the access record may lack some of their tokens and invitations.
+    /// The credentials that they only may have, and that an admin has confirmed to be of no use to them.
+    pub(super) confirmed: BTreeSet<Credential>,
+    /// Whether the access record may lack some of their credentials.
     pub has_gaps: bool,
 }
 
@@ -57,14 +61,44 @@ pub(crate) struct OneTime {
     is_invitation: bool,
     created_by: String,
     creator: Option<IdentityId>,
+    created_at: Timestamp,
 }
 
 /// What one report reads once for all people. With the default, only the credentials of projects are found.
 #[derive(Default)]
 pub(crate) struct Records {
-    recorded: Option<Recorded>,
-    logins: Vec<Reader>,
+    pub(super) recorded: Option<Recorded>,
+    pub logins: Vec<Reader>,
     one_time: Vec<OneTime>,
+    methods: OnceLock<Methods>,
+    token_groups: OnceLock<TokenGroups>,
+}
+
+impl Records {
+    /// Has no shares and wrapped responses. Blocking.
+    pub(crate) fn of(recorded: Recorded) -> Result<Records, AppError> {
+        Ok(Records { logins: recorded.logins()?, recorded: Some(recorded), ..Records::default() })
+    }
+
+    /// The nodes whose latest requests may be missing.
+    pub(crate) fn unreachable(&self) -> impl Iterator<Item = &u64> {
+        self.recorded.iter().flat_map(|recorded| &recorded.coverage.unreachable)
+    }
+
+    pub(super) fn methods(&self, review: &AccessReview) -> Result<&Methods, AppError> {
+        once(&self.methods, || review.methods())
+    }
+
+    pub(super) fn token_groups(&self, rows: &dyn Rows) -> Result<&TokenGroups, AppError> {
+        once(&self.token_groups, || Ok(TokenGroups::read(rows)?))
+    }
+}
+
+fn once<T>(cell: &OnceLock<T>, load: impl FnOnce() -> Result<T, AppError>) -> Result<&T, AppError> {
+    match cell.get() {
+        Some(loaded) => Ok(loaded),
+        None => load().map(|loaded| cell.get_or_init(|| loaded)),
+    }
 }
 
 impl AccessReview {
@@ -72,7 +106,7 @@ impl AccessReview {
     pub(crate) async fn records(&self) -> Result<Records, AppError> {
         let recorded = Box::pin(self.record.current(PAGE_WAIT)).await?;
         self.blocking(move |review| {
-            Ok(Records { logins: recorded.logins()?, recorded: Some(recorded), ..review.one_time_records()? })
+            Ok(Records { one_time: review.one_time_records()?.one_time, ..Records::of(recorded)? })
         })
         .await
     }
@@ -85,49 +119,65 @@ impl AccessReview {
         Ok(Records { one_time, ..Records::default() })
     }
 
-    /// Returns what was created with any of a person's `logins`.
-    pub(crate) fn made_with(&self, logins: &[&Subject], records: &Records) -> Result<Made, AppError> {
-        let Some(person) = logins.first().filter(|it| it.kind == SubjectKind::Person) else {
+    /// Returns what a person has made with any of their logins. Other subjects have made nothing.
+    pub(crate) fn made_with(&self, person: &Subject, records: &Records) -> Result<Made, AppError> {
+        if person.kind != SubjectKind::Person {
             return Ok(Made::default());
+        }
+        let names = self.stored_names(person, records)?;
+        let Some(recorded) = &records.recorded else {
+            return self.made_by(&names, &Holdings::default(), records);
         };
-        let record = person.record();
-        let is_creator = |name: &str, entity: Option<IdentityId>| {
-            let is_named = || logins.iter().any(|login| login.name.eq_ignore_ascii_case(name));
-            let is_own = |id| record.is_some_and(|own| own.id == id || own.merged.contains(&id));
-            entity.map_or_else(is_named, is_own)
-                || person.sso_user.as_ref().is_some_and(|user| user.has_login(name))
-        };
-        let since = record.filter(|own| own.merged.is_empty()).map(|own| own.created_at);
-        let has_gaps = records.recorded.as_ref().is_some_and(|Recorded { coverage, .. }| {
-            !coverage.unreachable.is_empty() || !coverage.doubts(since).is_empty()
-        });
-        let mut made = Made { has_gaps, ..self.made_by(&is_creator, records)? };
+        let names = names.with_past(recorded, &records.logins)?;
+        let holdings = self.holdings(&names, records, &mut |_, _, _| Ok(()))?;
+        let mut made = self.made_by(&names, &holdings, records)?;
+        let coverage = &recorded.coverage;
+        made.has_gaps = !coverage.unreachable.is_empty()
+            || !coverage.doubts(names.first_access(&records.logins)).is_empty();
+        made.has_gaps |= self.add_subjects(&mut made.logins)?;
+        made.confirmed = made.confirmed_in(recorded, &names)?;
         // The invitation itself says more than the share that is its link.
-        made.one_time.retain(|value| has_gaps || !value.is_invitation);
+        made.one_time.retain(|value| made.has_gaps || !value.is_invitation);
         Ok(made)
     }
 
-    /// Includes what their tokens have created.
-    pub(crate) fn made_by(&self, is_creator: IsCreator<'_>, records: &Records) -> Result<Made, AppError> {
-        let mut made = Made::default();
-        if let Some(recorded) = &records.recorded {
-            let acquired = acquisitions(recorded, &records.logins, is_creator)?;
-            made.invitees = self.invitees(recorded, &acquired)?;
-            for (credential, at) in &acquired {
-                if let Credential::Token(name) = credential {
-                    made.tokens.extend(self.independent_token(name, at.time)?);
-                }
-            }
-        }
-        let is_theirs = |name: &str, entity: Option<IdentityId>| {
-            is_creator(name, entity) || made.tokens.iter().any(|token| token.name == name)
+    /// Includes what their tokens have created. It does not look up what their other logins give.
+    pub(crate) fn made_by(
+        &self,
+        names: &Names,
+        holdings: &Holdings,
+        records: &Records,
+    ) -> Result<Made, AppError> {
+        let tokens = self.held_tokens(names, holdings)?;
+        let certain = tokens.iter().filter(|token| token.is_certain);
+        let since = BTreeMap::from_iter(certain.map(|token| (token.name.as_str(), token.at)));
+        let is_theirs = |name: &str, entity: Option<IdentityId>, at: Timestamp| {
+            names.is_creator(name, entity)
+                || since.get(name).is_some_and(|since| *since <= at.plus(WRITE_DELAY_MAX))
         };
         let credentials = self.project_credentials(&is_theirs)?;
-        let one_time = records.one_time.iter().filter(|value| is_theirs(&value.created_by, value.creator));
+        let one_time =
+            records.one_time.iter().filter(|it| is_theirs(&it.created_by, it.creator, it.created_at));
         let one_time = one_time.cloned().collect();
-        made.tokens
-            .retain(|token| credentials.iter().all(|own| own.credential.row.full_name() != token.name));
-        Ok(Made { credentials, one_time, ..made })
+        let mut logins = self.stored_logins(names, holdings)?;
+        logins.extend(self.secret_ids(holdings)?);
+        Ok(Made { credentials, logins, tokens, one_time, ..Made::default() })
+    }
+
+    /// Returns whether there were too many people to find all.
+    fn add_subjects(&self, logins: &mut [OtherLogin]) -> Result<bool, AppError> {
+        if logins.is_empty() {
+            return Ok(false);
+        }
+        let found = self.load_exact(&logins.iter().map(|login| login.name.to_lowercase()).collect())?;
+        let is_login = |it: &&Subject| matches!(it.kind, SubjectKind::Person | SubjectKind::LoginRole);
+        let by_name = BTreeMap::from_iter(
+            found.subjects.iter().filter(is_login).map(|it| (it.name.to_lowercase(), it)),
+        );
+        for login in logins {
+            login.subject = by_name.get(&login.name.to_lowercase()).map(|&subject| subject.clone());
+        }
+        Ok(found.is_partial)
     }
 
     fn project_credentials(&self, is_creator: IsCreator<'_>) -> Result<Vec<MadeCredential>, AppError> {
@@ -135,9 +185,11 @@ impl AccessReview {
         let now = self.replica.now(&view)?;
         let mut found = Vec::new();
         for project in self.projects()?.iter() {
-            for credential in project.credentials.iter().filter(|it| is_creator(&it.created_by, it.creator)) {
+            for credential in
+                project.credentials.iter().filter(|it| is_creator(&it.created_by, it.creator, it.created_at))
+            {
                 let live_until = match &credential.row {
-                    CredentialRow::Token(name) => tokens::get(&*view, name)?
+                    CredentialRow::Token(name) => named_tokens::get(&*view, name)?
                         .filter(|token| token.is_live(now))
                         .map(|token| token.expires_at),
                     CredentialRow::LoginRole { .. } => revocation(&view, credential)?.map(|_| None),
@@ -151,86 +203,28 @@ impl AccessReview {
         }
         Ok(found)
     }
+}
 
-    /// Returns a valid named or orphan token. Any other is listed with the login or token that it descends from.
-    fn independent_token(&self, name: &str, requested_at: Timestamp) -> Result<Option<Subject>, AppError> {
-        let view = self.replica.view();
-        let service = Accessor::parse(name).map(|accessor| service_tokens::get(&*view, &accessor));
-        if let Some(token) = service.transpose()?.flatten() {
-            let is_orphan = !token.grant.is_login && token.grant.parent.is_none();
-            return if is_orphan { self.session_subject(name) } else { Ok(None) };
+impl Made {
+    /// A confirmation holds until they get the credential again.
+    fn confirmed_in(&self, recorded: &Recorded, names: &Names) -> Result<BTreeSet<Credential>, AppError> {
+        let logins = self.logins.iter().filter(|it| !it.is_certain).map(|it| (it.credential.clone(), it.at));
+        let tokens = self.tokens.iter().filter(|it| !it.is_certain);
+        let doubtful =
+            Vec::from_iter(logins.chain(tokens.map(|it| (Credential::Token(it.name.clone()), it.at))));
+        let mut all = Vec::new();
+        for person in names.record_keys().filter(|_| !doubtful.is_empty()) {
+            all.extend(recorded.confirmations(&person)?);
         }
-        let named = TokenName::parse(name).ok().map(|name| tokens::get(&*view, &name));
-        let Some(token) = named.transpose()?.flatten() else { return Ok(None) };
-        let is_theirs = token.is_live(self.replica.now(&view)?)
-            && token.created_at <= requested_at.plus(CREATION_DELAY_MAX)
-            && self.grants.is_authentic(&token)?;
-        let rights = Rights { named: Some(Arc::new(token)), ..Rights::default() };
-        Ok(is_theirs.then(|| Subject::new(SubjectKind::Token, &name, rights)))
-    }
-
-    /// Returns the users who wait for a password, unless someone else has certainly invited them again since.
-    fn invitees(
-        &self,
-        recorded: &Recorded,
-        acquired: &BTreeMap<Credential, Stamp>,
-    ) -> Result<Vec<Subject>, AppError> {
-        let mut names = BTreeSet::new();
-        for (credential, at) in acquired {
-            if let Some((mount, name)) = credential.user()
-                && self.questions.logins.is_invitation_open(&mount, &name)? == Some(true)
-                && !recorded.credential(credential)?.writes.iter().any(|write| at.precedes(write.at))
-            {
-                names.insert(format!("{mount}/{name}"));
-            }
-        }
-        if names.is_empty() {
-            return Ok(Vec::new());
-        }
-        let is_invited = |_, login: &Naming<'_>| {
-            login.path.is_some_and(|path| names.contains(&format!("{path}/{}", login.name)))
+        all.sort_by(|one, other| one.sign_off.cmp(&other.sign_off));
+        let latest = BTreeMap::from_iter(all.iter().map(|one| (&one.item, one)));
+        let holds = |one: &&Confirmation, at: Timestamp| {
+            !one.sign_off.is_withdrawn && one.verdict == Verdict::Unknown && one.basis.seen_at == Some(at)
         };
-        let mut users = self.load_logins(Scope::People, &is_invited)?.subjects;
-        users.retain(|user| user.kind == SubjectKind::Person && names.contains(&user.name));
-        Ok(users)
-    }
-}
-
-/// Returns when the person, or a token that they created, last got each credential.
-fn acquisitions(
-    recorded: &Recorded,
-    logins: &[Reader],
-    is_creator: IsCreator<'_>,
-) -> Result<BTreeMap<Credential, Stamp>, AppError> {
-    let is_own =
-        |reader: &&Reader| matches!(reader, Reader::Login { name, entity } if is_creator(name, *entity));
-    let mut pending = Vec::from_iter(logins.iter().filter(is_own).cloned());
-    let mut found = BTreeMap::<Credential, Stamp>::new();
-    while let Some(reader) = pending.pop() {
-        for acquired in recorded.acquisitions(&reader)? {
-            // Any edit of a user counts as possibly setting the password, but an invitation is always certain.
-            let is_user = acquired.credential.user().is_some();
-            let Some(last) = acquired.occasions.iter().rfind(|it| it.is_certain || !is_user) else {
-                continue;
-            };
-            if let Credential::Token(name) = &acquired.credential
-                && !found.contains_key(&acquired.credential)
-            {
-                pending.push(Reader::Token(name.clone()));
-            }
-            let at = found.entry(acquired.credential.clone()).or_insert(last.at);
-            *at = last.at.max(*at);
-        }
-    }
-    Ok(found)
-}
-
-impl Credential {
-    /// Returns the auth method and the name of the user whose password or invitation this is.
-    pub(crate) fn user(&self) -> Option<(AuthName, AuthName)> {
-        let Credential::Setting(path) = self else { return None };
-        let (mount, name) = path.strip_prefix("/auth/")?.split_once("/users/")?;
-        AuthName::parse(mount).ok().zip(AuthName::parse(name).ok())
+        let confirmed = doubtful.into_iter().filter(|(credential, at)| {
+            id_of(credential).is_some_and(|id| latest.get(&id).is_some_and(|one| holds(one, *at)))
+        });
+        Ok(confirmed.map(|(credential, _)| credential).collect())
     }
 }
 
@@ -244,6 +238,7 @@ impl OneTime {
             expires_at: row.expires_at,
             is_invitation: is_share && row.wrapped_accessor.is_some(),
             created_by: row.created_by.to_string(),
+            created_at: row.created_at,
             creator: row.owner.as_ref().and_then(Owner::as_entity),
         }
     }

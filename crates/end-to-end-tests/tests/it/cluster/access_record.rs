@@ -40,8 +40,17 @@ async fn has_the_reads_of_every_node_even_after_one_is_lost() {
     };
     assert_eq!(gaps(&cluster).await, "[]");
 
+    let kept = async |cluster: &Cluster| {
+        post(cluster, "admin/access/kept", json!({"kind": "person", "name": "ada", "roles": ["admin"]}), 200)
+            .await
+    };
+    assert_eq!(kept(&cluster).await["partial"], false);
+
     let lost = cluster.others(&[leader])[0];
     cluster.kill(lost);
+    assert_eq!(kept(&cluster).await["partial"], true);
+    let check = cluster.admin(leader, Method::GET, "/v1/admin/access?action=update&name=1&who=ada");
+    assert!(expect(check, 200).await.to_string().contains("the access record is incomplete"));
     assert!(gaps(&cluster).await.contains(&format!("node {lost} did not respond")));
 
     // A healthy node leaves no gap, and discloses nothing after its last facts.

@@ -72,6 +72,64 @@ async fn what_a_former_owner_created_is_listed_until_it_ends() {
     admin.piped("secret receive", share.trim(), 3, "");
 }
 
+/// Regression test: only offboarding knew of these, and the other reports gave an all-clear.
+#[test]
+fn passwords_and_secret_ids_are_in_every_report() {
+    let vault = start();
+    let admin = Cli::admin(&vault);
+    let [ada, olga] = ["ada", "olga"].map(|name| user(&admin, name));
+    admin.ok("project create shop -e prod");
+    admin.ok("project edit shop --add-owner olga");
+    admin.ok("group create admins --role admin --member ada");
+    for name in ["bob --role shop-prod-read", "eve"] {
+        ada.piped(&format!("user create {name}"), "password", 0, "created");
+    }
+    ada.ok("write sys/auth/approle type=approle");
+    ada.ok("write auth/approle/role/Deploy token_roles=shop-prod-read role_id=deploy");
+    ada.ok("write auth/approle/role/open token_roles=shop-prod-read role_id=open bind_secret_id=false token_bound_cidrs=127.0.0.1/32");
+    let secret_id = ada.ok("write auth/approle/role/Deploy/secret-id metadata={} --field secret_id");
+    let job = admin.log_in("auth/approle/login role_id=deploy secret_id", secret_id.trim());
+    admin.ok("group edit admins --remove-member ada");
+
+    let question = "ada --in shop --none prod";
+    let listed = kept(&admin, question);
+    let check = admin.expect("access check ada read shop/prod", 4, "");
+    let offboarding = admin.json("user clean-up ada --dry-run")["exposure"]["items"].to_string();
+    assert_eq!(listed.len(), 3, "{listed:?}");
+    for (route, item) in [
+        ("the password of userpass/bob that they set", "/auth/userpass/users/bob"),
+        ("the role ID of approle/open", "/auth/approle/role/open/role-id"),
+        ("the secret ID ", "secret-id:"),
+    ] {
+        assert!(listed.iter().any(|through| through.contains(route)), "{route}: {listed:?}");
+        assert!(check.contains(route), "{route}: {check}");
+        assert!(offboarding.contains(item), "{item}: {offboarding}");
+    }
+    assert_eq!(kept(&olga, question), ["a credential or share that only an admin can see"]);
+
+    // The tokens of a secret ID outlive it.
+    admin.ok("delete auth/approle/role/open --yes");
+    admin.ok(&format!("access kept {question} --end-kept"));
+    for route in ["the secret ID ", "the token "] {
+        job.ok(READ);
+        let all = admin.json(&format!("access kept {question}"));
+        let position = texts(&all["kept"], "through").iter().position(|it| it.starts_with(route));
+        admin.ok(&format!("access kept {question} --end {}", texts(&all["kept"], "id")[position.unwrap()]));
+    }
+    job.expect(READ, 4, "");
+
+    // Whoever knew the first password may have chosen the second.
+    let bob = admin.log_in("auth/userpass/login/bob password", "password");
+    bob.save("current", "password");
+    bob.piped("user passwd --current-file current --new-file -", "another-password", 0, "changed");
+    assert_eq!(kept(&admin, question), ["the password of userpass/bob that they may know"]);
+    admin.ok("user confirm ada /auth/userpass/users/bob --yes");
+    admin.expect(&format!("access kept {question}"), 0, ALL_CLEAR);
+    assert!(!admin.expect("access check ada read shop/prod", 4, "").contains("userpass/bob"));
+    admin.ok("user confirm ada /auth/userpass/users/bob --undo --yes");
+    assert_eq!(kept(&admin, question).len(), 1);
+}
+
 #[test]
 fn linked_logins_later_ends_layers_and_disabled_people_are_routes() {
     let vault = start();
@@ -88,6 +146,11 @@ fn linked_logins_later_ends_layers_and_disabled_people_are_routes() {
     for report in ["access who-can read shop/prod", "access people"] {
         admin.expect(report, 0, "staff/lovelace, userpass/ada");
     }
+
+    // Regression test: the list before a deletion left out the other logins of those who have the role.
+    admin.ok("role create old --allow read:shop/prod");
+    admin.ok("user edit ada --add-role old");
+    assert_eq!(kept(&admin, "--role old"), ["the role shop-prod-read of the login staff/lovelace"]);
 
     let long = admin.json("project grant shop bob --write prod --for 8h");
     let end = long[0]["ends_at"].as_str().unwrap();

@@ -8,15 +8,11 @@ use hyperion_vault_core::state::table::{service_tokens, token_fingerprints};
 use hyperion_vault_core::state::token_index::{TokenGroup, TokenGroups, TokenProfile};
 use hyperion_vault_core::state::{Bearer, Rows, ancestors};
 
-use super::holdings::{Holding, Holdings};
+use super::{Holding, Holdings};
 use crate::record::{Credential, Stamp};
 
 /// Adds the tokens of logins with a held credential, and the descendants of held tokens.
-pub(super) fn hold(rows: &dyn Rows, holdings: &mut Holdings) -> Result<(), AppError> {
-    if holdings.is_empty() {
-        return Ok(());
-    }
-    let groups = TokenGroups::read(rows)?;
+pub(super) fn hold(rows: &dyn Rows, groups: &TokenGroups, holdings: &mut Holdings) -> Result<(), AppError> {
     let candidates = groups.with_descendants(|token| may_stem_from(rows, token, holdings));
     for accessor in BTreeSet::from_iter(candidates.flat_map(TokenGroup::accessors)) {
         let Some(token) = service_tokens::get(rows, &accessor)? else { continue };

@@ -1,9 +1,11 @@
 //! Recognizes a person in tokens, one-time values, certificates and the access record.
 
+use std::collections::BTreeMap;
+
+use hyperion_vault_app::access::auth_mounts::NamedMount;
 use hyperion_vault_app::access::identity::SsoUser;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
-use hyperion_vault_app::state::scan::scan_identities;
 use hyperion_vault_core::auth::AuthMount;
 use hyperion_vault_core::identity::{AccountId, Alias, Identity, IdentityId, IdentityKind};
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
@@ -11,15 +13,17 @@ use hyperion_vault_core::state::token_index::TokenProfile;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_engine::Requester;
 
-use super::People;
+use super::Records;
 use crate::record::{Reader, Recorded};
-use crate::review::Subject;
+use crate::review::pages::pages;
+use crate::review::{AccessReview, Subject};
 
 /// All that the vault calls a person.
 #[derive(Clone)]
-pub(super) struct Names {
+pub(crate) struct Names {
     /// When their entity was created, unless they may have logged in before that.
     pub since: Option<Timestamp>,
+    pub entity: Option<Identity>,
     /// Their entity, and those that were merged into it.
     pub entities: Vec<IdentityId>,
     /// Their permanent IDs in directories and at issuers.
@@ -27,7 +31,6 @@ pub(super) struct Names {
     /// The other entities that those accounts have had.
     pub earlier: Vec<IdentityId>,
     pub sso_user: Option<SsoUser>,
-    pub may_be_admin: bool,
     /// The last login role of each alias. Until a machine's login is linked to a person, it is recorded under its role.
     pub roles: Vec<Reader>,
     /// `METHOD/NAME` for each alias.
@@ -39,15 +42,35 @@ pub(super) struct Names {
     view: View,
 }
 
-impl People {
-    pub(super) fn names_of(&self, person: &Subject, entity: Option<&Identity>) -> Result<Names, AppError> {
+/// What the names of all people depend on.
+pub(super) struct Methods {
+    enabled: Vec<NamedMount>,
+    /// The entities that have an account at an auth method that is no longer enabled. The access record lacks the
+    /// accounts of logins under older releases.
+    left_behind: BTreeMap<AccountId, Vec<IdentityId>>,
+}
+
+impl AccessReview {
+    /// Returns their names without creating an entity for them.
+    pub(crate) fn stored_names(&self, person: &Subject, records: &Records) -> Result<Names, AppError> {
+        let entity = person.entity().filter(|_| person.id.is_some() || person.account.is_some());
+        self.names_of(person, entity.map(|resolved| &resolved.entity), records)
+    }
+
+    pub(crate) fn names_of(
+        &self,
+        person: &Subject,
+        entity: Option<&Identity>,
+        records: &Records,
+    ) -> Result<Names, AppError> {
         let sso_user = person.sso_user.clone();
-        let methods = self.auth_methods.logins()?;
+        let Methods { enabled: methods, left_behind } = records.methods(self)?;
         let mut names = Names {
             enabled: methods.iter().map(|method| method.mount.api_accessor()).collect(),
             since: entity
                 .filter(|entity| entity.merged.is_empty() && sso_user.is_none())
                 .map(|entity| entity.created_at),
+            entity: entity.cloned(),
             entities: Vec::new(),
             accounts: entity
                 .iter()
@@ -57,7 +80,6 @@ impl People {
                 .collect(),
             earlier: Vec::new(),
             sso_user,
-            may_be_admin: false,
             roles: Vec::new(),
             logins: vec![person.name.clone()],
             mount_accessors: Vec::new(),
@@ -72,9 +94,9 @@ impl People {
             }
             names.since = None;
         }
-        names.may_be_admin = self.identities.may_be_admin(entity)?;
-        names.earlier = earlier_entities(&names.view, entity, &names.enabled)?;
-        for method in &methods {
+        let earlier = names.accounts.iter().filter_map(|account| left_behind.get(account)).flatten();
+        names.earlier = earlier.filter(|id| !names.entities.contains(id)).copied().collect();
+        for method in methods {
             let Some(alias) = entity.alias_at(&method.mount.api_accessor()) else { continue };
             names.logins.push(format!("{}/{}", method.name, alias.name));
             let role = alias.certificate_role.as_ref().map(|role| role.as_str());
@@ -88,32 +110,29 @@ impl People {
         }
         Ok(names)
     }
-}
 
-/// Finds the other entities that have one of this entity's accounts, at an auth method that is no longer `enabled`.
-/// The access record lacks the accounts of logins under older releases.
-fn earlier_entities(view: &View, entity: &Identity, enabled: &[String]) -> Result<Vec<IdentityId>, AppError> {
-    let accounts = Vec::from_iter(entity.aliases.iter().filter_map(Alias::account_id));
-    let mut found = Vec::new();
-    if accounts.is_empty() {
-        return Ok(found);
-    }
-    let is_earlier = |alias: &Alias| {
-        alias.account_id().is_some_and(|id| accounts.contains(&id))
-            && enabled.iter().all(|accessor| accessor != alias.mount_accessor.as_str())
-    };
-    for stored in scan_identities(&**view, IdentityKind::Entity) {
-        let identity = stored?.identity;
-        if identity.id != entity.id && identity.aliases.iter().any(is_earlier) {
-            found.extend(identity.merged.iter().chain([&identity.id]).copied());
+    pub(super) fn methods(&self) -> Result<Methods, AppError> {
+        let enabled = self.questions.auth_methods.logins()?;
+        let accessors = Vec::from_iter(enabled.iter().map(|method| method.mount.api_accessor()));
+        let is_left_behind =
+            |alias: &&Alias| accessors.iter().all(|accessor| accessor != alias.mount_accessor.as_str());
+        let mut left_behind = BTreeMap::<_, Vec<_>>::new();
+        for page in pages(&self.caches.entities, &self.replica.view(), &self.grants) {
+            for row in page?.iter() {
+                let entity = &row.stored.identity;
+                for account in entity.aliases.iter().filter(is_left_behind).filter_map(Alias::account_id) {
+                    let ids = entity.merged.iter().chain([&entity.id]).copied();
+                    left_behind.entry(account.clone()).or_default().extend(ids);
+                }
+            }
         }
+        Ok(Methods { enabled, left_behind })
     }
-    Ok(found)
 }
 
 impl Names {
     /// Adds the entities with which their accounts or names have logged in, unless someone can still log in with those.
-    pub(super) fn with_past(mut self, recorded: &Recorded, logins: &[Reader]) -> Result<Names, AppError> {
+    pub(crate) fn with_past(mut self, recorded: &Recorded, logins: &[Reader]) -> Result<Names, AppError> {
         let mut past = Vec::new();
         for account in &self.accounts {
             past.extend(recorded.entities_of(account)?);
@@ -139,7 +158,7 @@ impl Names {
     }
 
     /// Includes their former names, and entities that had one of their names and were deleted or lost in a restore.
-    pub(super) fn own_readers<'a>(&self, logins: &'a [Reader]) -> Vec<&'a Reader> {
+    pub(crate) fn own_readers<'a>(&self, logins: &'a [Reader]) -> Vec<&'a Reader> {
         let mut all = self.clone();
         all.logins
             .extend(logins.iter().filter(|reader| self.is_of_own_entity(reader)).map(Reader::to_string));
@@ -150,12 +169,17 @@ impl Names {
         logins.iter().filter(is_own).collect()
     }
 
-    pub(super) fn is_of_own_entity(&self, reader: &Reader) -> bool {
+    /// When they first had access, if that is known.
+    pub(crate) fn first_access(&self, logins: &[Reader]) -> Option<Timestamp> {
+        self.since.filter(|_| self.own_readers(logins).iter().all(|reader| self.is_of_own_entity(reader)))
+    }
+
+    pub(crate) fn is_of_own_entity(&self, reader: &Reader) -> bool {
         matches!(reader, Reader::Login { entity: Some(id), .. } if self.entities.contains(id) || self.earlier.contains(id))
     }
 
     /// Returns a time before which a reader had not logged in.
-    pub(super) fn first_login(&self, reader: &Reader) -> Result<Timestamp, AppError> {
+    pub(crate) fn first_login(&self, reader: &Reader) -> Result<Timestamp, AppError> {
         let Reader::Login { entity: Some(id), .. } = reader else { return Ok(Timestamp::EPOCH) };
         let stored = identities::find(&*self.view, IdentityKind::Entity, UniqueKey::Id(*id))?;
         let entity = stored.map(|stored| stored.identity).filter(|entity| entity.merged.is_empty());
@@ -163,27 +187,27 @@ impl Names {
     }
 
     /// What confirmations about them can be stored under. New ones use the first.
-    pub(super) fn record_keys(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn record_keys(&self) -> impl Iterator<Item = String> {
         let entities = self.entities.iter().chain(&self.earlier).filter(|_| self.sso_user.is_none());
         entities.map(ToString::to_string).chain(self.logins.iter().map(|login| login.to_lowercase()))
     }
 
-    pub(super) fn has_login(&self, name: &str) -> bool {
+    pub(crate) fn has_login(&self, name: &str) -> bool {
         self.logins.iter().any(|login| login.eq_ignore_ascii_case(name)) || self.has_sso_login(name)
     }
 
     /// A login has only its name if it predates entities, and keeps its entity when its alias leaves that.
-    pub(super) fn holds(&self, grant: &TokenProfile) -> bool {
+    pub(crate) fn holds(&self, grant: &TokenProfile) -> bool {
         grant.entity.is_some_and(|id| self.entities.contains(&id))
             || (grant.is_login && self.is_own_login(grant.identity.as_str(), grant.entity))
     }
 
-    pub(super) fn is_creator(&self, login: &str, entity: Option<IdentityId>) -> bool {
+    pub(crate) fn is_creator(&self, login: &str, entity: Option<IdentityId>) -> bool {
         entity.is_some_and(|id| self.entities.contains(&id)) || self.is_own_login(login, entity)
     }
 
     /// A certificate outlives a restore, after which the person's login may have another entity.
-    pub(super) fn requested(&self, requester: &Requester) -> bool {
+    pub(crate) fn requested(&self, requester: &Requester) -> bool {
         let is_own =
             |id: &String| self.has_entity(id) || self.is_own_login(&requester.name, IdentityId::parse(id));
         requester.entity_id.as_ref().is_some_and(is_own)

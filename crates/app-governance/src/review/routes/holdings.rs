@@ -2,18 +2,25 @@
 //!
 //! Events come from several nodes, so the order of two of them counts only where the clocks leave no doubt.
 
+mod derived_tokens;
+mod follow;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_app::access::logins::Fingerprint;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::Token;
 
-use super::exposure::WRITE_DELAY_MAX;
+pub(crate) use follow::Acting;
+
 use crate::record::{Credential, Recorded, Span, Stamp};
 
-/// Returns the [ID](super::Item::id) of a credential's item.
-pub(super) fn id_of(credential: &Credential) -> Option<String> {
+/// A change is audited before it is applied, and by another clock.
+pub(crate) const WRITE_DELAY_MAX: Seconds = Seconds::new(60);
+
+/// Returns the [ID](crate::people::Item::id) of a credential's item.
+pub(crate) fn id_of(credential: &Credential) -> Option<String> {
     match credential {
         Credential::Token(name) => Some(format!("token:{name}")),
         Credential::SecretId(accessor) => Some(format!("secret-id:{accessor}")),
@@ -23,7 +30,7 @@ pub(super) fn id_of(credential: &Credential) -> Option<String> {
 }
 
 /// Returns the `METHOD/NAME` as which a credential logs in, unless the record has those logins under the credential.
-pub(super) fn login_of(credential: &Credential) -> Option<String> {
+pub(crate) fn login_of(credential: &Credential) -> Option<String> {
     let path = match credential {
         Credential::Setting(path) => path.strip_prefix("/auth/")?,
         Credential::Login(name) | Credential::UnnamedSecretId(name) => return Some(name.clone()),
@@ -36,7 +43,7 @@ pub(super) fn login_of(credential: &Credential) -> Option<String> {
 
 /// One occasion on which they got a credential.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Holding {
+pub(crate) struct Holding {
     pub at: Stamp,
     /// False if it more likely is someone else's, or may have been replaced.
     pub is_certain: bool,
@@ -46,7 +53,7 @@ pub(super) struct Holding {
 }
 
 #[derive(Default)]
-pub(super) struct Holdings {
+pub(crate) struct Holdings {
     held: BTreeMap<Credential, Vec<Holding>>,
     /// When anyone issued each named token, or wrote each setting.
     writes: BTreeMap<Credential, Vec<(Stamp, Option<Fingerprint>)>>,
@@ -58,24 +65,16 @@ pub(super) struct Holdings {
 }
 
 impl Holdings {
-    pub(super) fn new(restores: Vec<Stamp>) -> Holdings {
+    pub(crate) fn new(restores: Vec<Stamp>) -> Holdings {
         Holdings { restores, ..Holdings::default() }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.held.is_empty()
     }
 
-    pub(super) fn next_to_follow(&mut self) -> Option<Credential> {
-        self.pending.pop_first()
-    }
-
     /// Reads who else wrote a credential.
-    pub(super) fn load_history(
-        &mut self,
-        credential: &Credential,
-        recorded: &Recorded,
-    ) -> Result<(), AppError> {
+    fn load_history(&mut self, credential: &Credential, recorded: &Recorded) -> Result<(), AppError> {
         if self.writes.contains_key(credential) {
             return Ok(());
         }
@@ -89,17 +88,17 @@ impl Holdings {
         Ok(())
     }
 
-    pub(super) fn is_restored_between(&self, from: Timestamp, until: Timestamp) -> bool {
+    pub(crate) fn is_restored_between(&self, from: Timestamp, until: Timestamp) -> bool {
         self.restores_since(from).any(|restore| restore <= until)
     }
 
-    pub(super) fn restores_since(&self, from: Timestamp) -> impl Iterator<Item = Timestamp> {
+    pub(crate) fn restores_since(&self, from: Timestamp) -> impl Iterator<Item = Timestamp> {
         self.restores.iter().map(|restore| restore.time).filter(move |restore| from <= *restore)
     }
 
     /// If they held a credential at one of its uses, returns whether that is certain. Only the first and the last use
     /// are known to have happened.
-    pub(super) fn during(&self, credential: &Credential, uses: Span) -> Option<bool> {
+    pub(crate) fn during(&self, credential: &Credential, uses: Span) -> Option<bool> {
         let ends = [uses.first, uses.last].into_iter().filter_map(|at| self.at(credential, at));
         ends.map(|holding| holding.is_certain).max().or_else(|| {
             let mut starts = self.occasions(credential).chain(self.restores.iter().copied());
@@ -110,7 +109,7 @@ impl Holdings {
     }
 
     /// Whether a password or role ID that they know was valid at some point between two times.
-    pub(super) fn could_log_in(&self, credential: &Credential, from: Timestamp, until: Timestamp) -> bool {
+    pub(crate) fn could_log_in(&self, credential: &Credential, from: Timestamp, until: Timestamp) -> bool {
         self.occasions(credential).filter(|held| held.time <= until.plus(WRITE_DELAY_MAX)).any(|held| {
             let writes = self.writes.get(credential).into_iter().flatten();
             let replaced = writes.filter(|(at, _)| held.precedes(*at)).map(|(at, _)| at.time).min();
@@ -122,19 +121,19 @@ impl Holdings {
     }
 
     /// When they got a credential.
-    pub(super) fn occasions(&self, credential: &Credential) -> impl Iterator<Item = Stamp> {
+    pub(crate) fn occasions(&self, credential: &Credential) -> impl Iterator<Item = Stamp> {
         self.held.get(credential).into_iter().flatten().map(|holding| holding.at)
     }
 
     /// Whether they certainly held a token of this name or accessor at some time.
-    pub(super) fn has_token(&self, name: &str) -> bool {
+    pub(crate) fn has_token(&self, name: &str) -> bool {
         self.held
             .get(&Credential::Token(name.to_owned()))
             .is_some_and(|all| all.iter().any(|holding| holding.is_certain))
     }
 
     /// The names and accessors of all such tokens.
-    pub(super) fn tokens(&self) -> Vec<String> {
+    pub(crate) fn tokens(&self) -> Vec<String> {
         let names = self
             .held
             .keys()
@@ -143,12 +142,12 @@ impl Holdings {
     }
 
     /// Iterates over the credentials that have not been replaced.
-    pub(super) fn current(&self) -> impl Iterator<Item = (&Credential, Holding)> {
+    pub(crate) fn current(&self) -> impl Iterator<Item = (&Credential, Holding)> {
         self.held.keys().filter_map(|credential| Some((credential, self.now(credential)?)))
     }
 
     /// Iterates over the credentials of outside services that someone has overwritten, with when they last got each.
-    pub(super) fn overwritten_settings(&self) -> impl Iterator<Item = (&str, Stamp)> {
+    pub(crate) fn overwritten_settings(&self) -> impl Iterator<Item = (&str, Stamp)> {
         self.held.keys().filter_map(|credential| {
             let Credential::Setting(path) = credential else { return None };
             let is_overwritten = login_of(credential).is_none() && self.now(credential).is_none();
@@ -156,19 +155,19 @@ impl Holdings {
         })
     }
 
-    pub(super) fn now(&self, credential: &Credential) -> Option<Holding> {
+    pub(crate) fn now(&self, credential: &Credential) -> Option<Holding> {
         self.at(credential, Stamp::NOW)
     }
 
     /// When a user last changed a password that the person had set. Whoever did that knew the earlier password, so it
     /// does not count as a replacement.
-    pub(super) fn changed_by_user(&self, password: &Credential) -> Option<Timestamp> {
+    pub(crate) fn changed_by_user(&self, password: &Credential) -> Option<Timestamp> {
         let last = self.changes.get(password)?;
         self.occasions(password).all(|at| at < *last).then_some(last.time)
     }
 
     /// A restore can bring back someone else's token of the same name, so the write nearest to its creation decides.
-    pub(super) fn of_named(&self, token: &Token) -> Option<Holding> {
+    pub(crate) fn of_named(&self, token: &Token) -> Option<Holding> {
         let credential = Credential::Token(token.name.to_string());
         let holding = self.now(&credential)?;
         let writes = self.writes.get(&credential).into_iter().flatten().map(|(at, _)| *at);
@@ -177,7 +176,7 @@ impl Holdings {
         Some(Holding { is_certain: holding.is_certain && is_theirs, ..holding })
     }
 
-    pub(super) fn hold(&mut self, credential: Credential, new: Holding) {
+    fn hold(&mut self, credential: Credential, new: Holding) {
         let all = self.held.entry(credential.clone()).or_default();
         if all.iter().any(|known| known.at == new.at && known.is_certain >= new.is_certain) {
             return;
@@ -220,15 +219,13 @@ impl Holdings {
 }
 
 /// Returns the write that created a credential at `time`, if one is near enough.
-pub(super) fn write_near(writes: impl Iterator<Item = Stamp>, time: Timestamp) -> Option<Stamp> {
+pub(crate) fn write_near(writes: impl Iterator<Item = Stamp>, time: Timestamp) -> Option<Stamp> {
     let distance = |at: &Stamp| at.time.ms_since(time).max(time.ms_since(at.time));
     writes.min_by_key(distance).filter(|at| distance(at) <= WRITE_DELAY_MAX.get() * 1_000)
 }
 
 #[cfg(test)]
 mod tests {
-    use hyperion_vault_core::time::Seconds;
-
     use super::*;
 
     fn stamp(seconds: u64, node: u64) -> Stamp {

@@ -1,0 +1,169 @@
+//! What offboarding does with each of a person's routes.
+
+use std::collections::BTreeMap;
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::secrets::one_time::none_if_missing;
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::project_credential::{CredentialRow, ProjectCredential};
+use hyperion_vault_core::state::command::{RevokeServiceToken, RevokeToken, TakeOneTime};
+use hyperion_vault_core::state::{Bearer, Command, find_bearer};
+
+use super::exposure::{Item, Place, State, Step};
+use super::{Names, People};
+use crate::projects::credentials::revocation;
+use crate::review::routes::holdings::{Holdings, id_of};
+use crate::review::routes::{
+    HeldToken, LoginCredential, Made, OtherLogin, Source, Sources, chain_names, routes,
+};
+use crate::review::{AccessReview, Subject};
+
+const OWNER: &str =
+    "They could give anyone access. Check who has it, and that the project has another owner.";
+const CI_LOGIN: &str = "They chose which jobs can log in. Keep it only if they no longer control those jobs.";
+const TOKEN: &str = "A service that uses it needs a new one. Its child tokens and leases end with it.";
+const OWN_TOKEN: &str = "Your own token depends on it. Revoke it with another token.";
+const SECRET_ID: &str = "A service that uses it needs a new one. The tokens from its logins are listed too.";
+const DOUBTFUL: &str = "They may have it, for example because it stems from a login with a password that they set. Ask who \
+    uses it, and revoke it if in doubt.";
+const UNNAMED_SECRET_ID: &str =
+    "They created a secret ID for this role at about that time, but an older release did not record which.";
+const PASSWORD: &str = "They can log in with it. Replace it, or delete the user or login role.";
+const CHANGED: &str = "They may know it, or have changed it themselves. Unless you know who uses it, replace it or delete the user.";
+const INVITATION: &str = "They may have kept its link. Once it is revoked, invite the user again.";
+
+impl People {
+    /// Returns the routes that disabling the person leaves to an admin.
+    pub(super) fn route_items(
+        &self,
+        caller: &Principal,
+        person: &Subject,
+        made: &Made,
+    ) -> Result<Vec<Item>, AppError> {
+        let view = self.replica.view();
+        let now = self.replica.now(&view)?;
+        let own =
+            find_bearer(&*view, &caller.fingerprint)?.map(|own| chain_names(&*view, own)).transpose()?;
+        let own = own.unwrap_or_default();
+        let mounts = self.kv_mounts()?;
+        let projects = self.review.projects()?;
+        // What the access record says about a token replaces what its project says.
+        let mut items = BTreeMap::new();
+        for route in routes(&[person], Sources { projects: &projects, made: Some(made), without: &[] }) {
+            let item = match route.source {
+                Source::Ownership(project, _) => {
+                    mounts.iter().find(|mount| mount.id() == project.folder.mount()).map(|mount| {
+                        let place =
+                            Place::Project(FullPath::of(mount.path(), project.folder.as_str()).to_string());
+                        Item::new(
+                            place,
+                            "owned project".to_owned(),
+                            now,
+                            (State::Unverified, Step::Manual, OWNER),
+                        )
+                    })
+                }
+                Source::Credential(_, made) => self.credential_item(&made.credential)?,
+                Source::OtherLogin(login) => Some(login_item(login)),
+                Source::Token(token) => Some(token_item(token, &own)),
+                // Disabling them suspends these, and offboarding ends their tokens and one-time values.
+                Source::Login(_)
+                | Source::Tokens(_)
+                | Source::Assigned(_)
+                | Source::Temporary(_)
+                | Source::Group { .. }
+                | Source::OneTime(_) => None,
+            };
+            items.extend(item.map(|item| (item.place.clone(), item)));
+        }
+        Ok(items.into_values().collect())
+    }
+
+    fn credential_item(&self, credential: &ProjectCredential) -> Result<Option<Item>, AppError> {
+        let (place, kind, advice) = match &credential.row {
+            CredentialRow::Token(name) => (Place::Token(name.to_string()), "named token", TOKEN),
+            CredentialRow::LoginRole { mount, name, .. } => {
+                (Place::route(&format!("auth/{mount}/role/{name}")), "CI login", CI_LOGIN)
+            }
+        };
+        Ok(revocation(&self.replica.view(), credential)?.map(|command| {
+            let verdict = (State::Current, Step::Revoke(Box::new(command)), advice);
+            Item::new(place, kind.to_owned(), credential.created_at, verdict)
+        }))
+    }
+
+    /// Returns the numbers of shares and of wrapped responses.
+    pub(super) async fn end_one_time_values(
+        &self,
+        person: &Subject,
+        names: Names,
+        audit: &mut AuditContext,
+    ) -> Result<(u64, u64), AppError> {
+        let find = move |review: &AccessReview| {
+            review.made_by(&names, &Holdings::default(), &review.one_time_records()?)
+        };
+        let made = self.review.blocking(find).await?;
+        let mut shares = 0;
+        let mut responses = 0;
+        for route in routes(&[person], Sources { made: Some(&made), ..Sources::default() }) {
+            let Source::OneTime(value) = route.source else { continue };
+            audit.continue_change();
+            let command = Command::TakeOneTime(TakeOneTime { fingerprint: value.fingerprint });
+            let taken = self.replica.change(command, audit).await;
+            let count = if value.wrapped_path.is_none() { &mut shares } else { &mut responses };
+            *count += u64::from(none_if_missing(taken)?.is_some());
+        }
+        Ok((shares, responses))
+    }
+}
+
+/// `own` names the caller's token and its ancestors.
+fn token_item(token: &HeldToken, own: &[String]) -> Item {
+    let (kind, command) = match &token.bearer {
+        Bearer::Named(named) => {
+            ("named token", Command::RevokeToken(RevokeToken { name: named.name.clone() }))
+        }
+        Bearer::Service(service) => (
+            "service token",
+            Command::RevokeServiceToken(RevokeServiceToken { accessor: service.grant.accessor }),
+        ),
+    };
+    let verdict = if !token.is_certain {
+        (State::Unverified, Step::Manual, DOUBTFUL)
+    } else if own.contains(&token.name) {
+        (State::Current, Step::Manual, OWN_TOKEN)
+    } else {
+        (State::Current, Step::Revoke(Box::new(command)), TOKEN)
+    };
+    let item = Item::new(Place::Token(token.name.clone()), kind.to_owned(), token.at, verdict);
+    Item { sources: token.sources.iter().filter_map(id_of).collect(), ..item }
+}
+
+fn login_item(login: &OtherLogin) -> Item {
+    let state = if login.is_certain { State::Current } else { State::Unverified };
+    let setting = || Place::route(&id_of(&login.credential).unwrap_or_default());
+    let (place, kind, step, advice) = match &login.kind {
+        LoginCredential::Stored(field) => {
+            (setting(), field.clone(), Step::Manual, if login.is_certain { PASSWORD } else { CHANGED })
+        }
+        LoginCredential::Invitation(mount, user) => {
+            (setting(), "invitation".to_owned(), Step::EndInvitation(mount.clone(), user.clone()), INVITATION)
+        }
+        LoginCredential::SecretId { removal, is_inferred, .. } => {
+            let (step, advice) = match (login.is_certain, is_inferred) {
+                (true, _) => (Step::Revoke(Box::new(Command::RemoveSecretId(removal.clone()))), SECRET_ID),
+                (false, true) => (Step::Manual, UNNAMED_SECRET_ID),
+                (false, false) => (Step::Manual, DOUBTFUL),
+            };
+            (
+                Place::SecretId(removal.accessor.to_string()),
+                format!("secret ID of {}", login.name),
+                step,
+                advice,
+            )
+        }
+    };
+    Item::new(place, kind, login.at, (state, step, advice))
+}

@@ -1,0 +1,136 @@
+//! Follows a person's own logins through the access record, and then each generation of credentials.
+
+use std::collections::BTreeMap;
+
+use hyperion_vault_app::access::logins::Logins;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::time::Timestamp;
+
+use super::{Holding, Holdings, derived_tokens, login_of};
+use crate::record::{Acquisition, Credential, LOGIN_MS_MAX, Reader, Recorded, Span};
+use crate::review::AccessReview;
+use crate::review::routes::{Names, Records};
+
+/// Is told of each reader as which the person could act, with what they are known to hold so far.
+type Visitor<'a> = &'a mut dyn FnMut(&Reader, &Acting<'_>, &Holdings) -> Result<(), AppError>;
+
+impl AccessReview {
+    /// Returns the credentials that the person has or had. There are none if `records` lacks the access record. Blocking.
+    pub(crate) fn holdings(
+        &self,
+        names: &Names,
+        records: &Records,
+        visit: Visitor<'_>,
+    ) -> Result<Holdings, AppError> {
+        let Some(recorded) = &records.recorded else { return Ok(Holdings::default()) };
+        let mut holdings = Holdings::new(recorded.restores()?);
+        let mut follow = |holdings: &mut Holdings, reader: &Reader, acting: &Acting<'_>| {
+            visit(reader, acting, holdings)?;
+            holdings.acquire(reader, acting, recorded, &self.questions.logins)
+        };
+        for reader in names.own_readers(&records.logins) {
+            follow(&mut holdings, reader, &Acting::Always)?;
+        }
+        for role in &names.roles {
+            follow(&mut holdings, role, &Acting::AmongOthers)?;
+        }
+        let mut by_name = None;
+        while let Some(credential) = holdings.pending.pop_first() {
+            let acting = Acting::With(&credential);
+            match &credential {
+                Credential::Token(name) => follow(&mut holdings, &Reader::Token(name.clone()), &acting)?,
+                Credential::SecretId(id) => follow(&mut holdings, &Reader::SecretId(id.clone()), &acting)?,
+                Credential::Setting(_) | Credential::Login(_) | Credential::UnnamedSecretId(_) => {}
+            }
+            let Some(login) = login_of(&credential) else { continue };
+            let role = Reader::Role(login.clone());
+            let by_name = by_name.get_or_insert_with(|| by_lowercase_name(&records.logins));
+            for reader in by_name.get(&login.to_lowercase()).into_iter().flatten().copied().chain([&role]) {
+                follow(&mut holdings, reader, &Acting::AfterLogin(&credential, names.first_login(reader)?))?;
+            }
+        }
+        if !holdings.held.is_empty() {
+            // An earlier view may have lost its token index by now.
+            let view = self.replica.view();
+            derived_tokens::hold(&*view, records.token_groups(&*view)?, &mut holdings)?;
+        }
+        Ok(holdings)
+    }
+}
+
+fn by_lowercase_name(logins: &[Reader]) -> BTreeMap<String, Vec<&Reader>> {
+    let mut by_name = BTreeMap::<_, Vec<_>>::new();
+    for reader in logins {
+        by_name.entry(reader.to_string().to_lowercase()).or_default().push(reader);
+    }
+    by_name
+}
+
+impl Holdings {
+    /// Adds what a reader acquired while the person could act as that reader.
+    fn acquire(
+        &mut self,
+        reader: &Reader,
+        acting: &Acting<'_>,
+        recorded: &Recorded,
+        settings: &Logins,
+    ) -> Result<(), AppError> {
+        for Acquisition { credential, occasions, .. } in recorded.acquisitions(reader)? {
+            // A role ID is a credential only if its role needs no secret ID.
+            if let Credential::Setting(path) = &credential
+                && path.ends_with("/role-id")
+                && settings.stored_credential(path)?.is_none()
+            {
+                continue;
+            }
+            for occasion in occasions {
+                let span = Span { first: occasion.since, last: occasion.at };
+                let Some(is_certain) = acting.certainty(self, span) else { continue };
+                let is_certain = is_certain && occasion.is_certain;
+                let holding =
+                    Holding { at: occasion.at, is_certain, fingerprint: occasion.fingerprint, source: None };
+                self.load_history(&credential, recorded)?;
+                self.hold(credential.clone(), holding);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// When a reader's requests count as the person's.
+pub(crate) enum Acting<'a> {
+    Always,
+    /// As one of the clients of a login role.
+    AmongOthers,
+    /// While they held this token or secret ID.
+    With(&'a Credential),
+    /// After a login with this password or role ID, which is usually its owner's. There was none before the time.
+    AfterLogin(&'a Credential, Timestamp),
+}
+
+impl Acting<'_> {
+    /// If they may have made one of the requests, returns whether that is certain.
+    pub(crate) fn certainty(&self, holdings: &Holdings, requests: Span) -> Option<bool> {
+        match *self {
+            Acting::Always => Some(true),
+            Acting::AmongOthers => Some(false),
+            Acting::With(credential) => holdings.during(credential, requests),
+            Acting::AfterLogin(credential, first) => holdings
+                .could_log_in(credential, earliest_login(first, requests), requests.last.time)
+                .then_some(false),
+        }
+    }
+
+    /// Whether the user had their own password before the login. Otherwise the list would forever have everything that
+    /// a user reads whose first password the person set.
+    pub(crate) fn is_by_owner(&self, holdings: &Holdings, requests: Span) -> bool {
+        let Acting::AfterLogin(credential, first) = *self else { return false };
+        holdings.changed_by_user(credential).is_some_and(|at| {
+            at < earliest_login(first, requests) && !holdings.is_restored_between(at, requests.last.time)
+        })
+    }
+}
+
+fn earliest_login(first: Timestamp, requests: Span) -> Timestamp {
+    first.max(requests.first.time.minus_ms(LOGIN_MS_MAX)).min(requests.first.time)
+}

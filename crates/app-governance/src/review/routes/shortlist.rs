@@ -1,0 +1,49 @@
+//! Keeps a report on remaining access to the routes that tell its reader something new.
+
+use std::collections::BTreeSet;
+
+use super::{Made, Route, Source};
+use crate::record::Credential;
+
+/// A service can have thousands of tokens. They are left out while the credential that they stem from is listed.
+pub(in crate::review) struct Shortlist<'a> {
+    made: Option<&'a Made>,
+    listed: BTreeSet<Credential>,
+}
+
+impl<'a> Shortlist<'a> {
+    pub(in crate::review) fn new(made: Option<&'a Made>) -> Shortlist<'a> {
+        Shortlist { made, listed: BTreeSet::new() }
+    }
+
+    /// Also leaves out what the person only may have had, once an admin has confirmed that they don't.
+    pub(in crate::review) fn omits(&self, route: &Route<'_>) -> bool {
+        let Some(own) = credential(route) else { return false };
+        let is_confirmed = |credential| self.made.is_some_and(|made| made.confirmed.contains(credential));
+        let Source::Token(token) = route.source else { return is_confirmed(&own) };
+        let mut all = token.sources.iter().chain([&own]);
+        token.is_of_own_login
+            || all.any(|credential| {
+                self.listed.contains(credential) || (!token.is_certain && is_confirmed(credential))
+            })
+    }
+
+    pub(in crate::review) fn add(&mut self, route: &Route<'_>) {
+        self.listed.extend(credential(route));
+    }
+}
+
+fn credential(route: &Route<'_>) -> Option<Credential> {
+    match route.source {
+        Source::Credential(_, made) => Some(Credential::Token(made.credential.row.full_name())),
+        Source::OtherLogin(login) => Some(login.credential.clone()),
+        Source::Token(token) => Some(Credential::Token(token.name.clone())),
+        Source::Login(_)
+        | Source::Tokens(_)
+        | Source::Assigned(_)
+        | Source::Temporary(_)
+        | Source::Group { .. }
+        | Source::Ownership(..)
+        | Source::OneTime(_) => None,
+    }
+}
