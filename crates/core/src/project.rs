@@ -82,7 +82,7 @@ pub struct Environment {
     pub shared_with: Option<BTreeSet<ProjectId>>,
     #[n(6)]
     pub previews: Option<Vec<Preview>>,
-    /// Stored only if it cannot be derived. Use [`Project::id_of`].
+    /// Not covered by the MAC, and `None` in older records. Use [`Project::id_of`].
     #[n(7)]
     pub id: Option<EnvironmentId>,
 }
@@ -190,13 +190,11 @@ impl Project {
         self.environments.iter().any(|it| it.layers.is_some() || it.shared_with.is_some())
     }
 
-    /// The feature level that this record needs.
+    /// The feature level that this record needs. IDs need none, because an earlier release can skip them.
     #[must_use]
     pub fn level(&self) -> u32 {
         if self.expand.is_some() || self.mask.is_some() {
             PROJECT_SETTINGS_SINCE
-        } else if self.environments.iter().any(|environment| environment.id.is_some()) {
-            ENVIRONMENT_IDS_SINCE
         } else if self.has_layers() || self.has_previews() || self.renames.is_some() {
             LAYERS_SINCE
         } else {
@@ -320,23 +318,24 @@ mod tests {
     }
 
     #[test]
-    fn an_id_is_stored_only_once_it_cannot_be_derived() {
-        let mut project = project();
+    fn a_stored_id_changes_neither_the_mac_nor_the_level() {
+        let mac_input = |project: &Project| {
+            let setting = ClusterSetting::Project(Box::new(project.clone()));
+            let name = Project::row_name(&project.folder).unwrap();
+            crate::state::table::cluster_settings::mac_input(&Project::namespace(), &name, &setting).unwrap()
+        };
         let id = |project: &Project| project.id_of(project.environments.first().unwrap());
-        let original = id(&project);
-        assert_eq!(original.to_string(), "b108b4a987f1494bc4155848f6ce2a1f");
+        let older = project();
+        assert_eq!(id(&older).to_string(), "b108b4a987f1494bc4155848f6ce2a1f");
 
+        let mut project = project();
         project.fix_ids();
-        project.environments.first_mut().unwrap().name = EnvironmentName::parse("e").unwrap();
-        project.omit_derived_ids();
-        assert_eq!((id(&project), project.level()), (original, PROJECTS_SINCE));
+        assert_eq!((mac_input(&project), project.level()), (mac_input(&older), older.level()));
 
-        project.fix_ids();
         project.environments.first_mut().unwrap().write_role = RoleName::parse("f").unwrap();
-        project.omit_derived_ids();
-        assert_eq!((id(&project), project.level()), (original, ENVIRONMENT_IDS_SINCE));
+        assert_eq!(id(&project), id(&older));
         let encoded = hex::encode(minicbor::to_vec(project.environments.first().unwrap()).unwrap());
-        assert_eq!(encoded, format!("886165f461636166f6f6f650{original}"));
+        assert_eq!(encoded, format!("886162f461636166f6f6f650{}", id(&older)));
     }
 
     #[test]

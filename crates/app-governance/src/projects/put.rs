@@ -7,7 +7,7 @@ use hyperion_vault_app::secrets::steps::{Content, SecretStep};
 use hyperion_vault_core::name::{RoleName, SecretName};
 use hyperion_vault_core::policy::Operation;
 use hyperion_vault_core::project::{
-    AccessLevel, Environment, PROJECT_ENVIRONMENTS_MAX, PROJECTS_MAX, Project,
+    AccessLevel, Environment, EnvironmentId, PROJECT_ENVIRONMENTS_MAX, PROJECTS_MAX, Project,
 };
 use hyperion_vault_core::secret::SecretFormat;
 use hyperion_vault_core::state::table::secrets;
@@ -114,10 +114,8 @@ impl<'c> Planner<'_, 'c> {
             )));
         }
         self.note("create", format_args!("project {folder}"));
-        let mut id = [0; 16];
-        self.projects.entropy.fill(&mut id);
         Ok(Project {
-            id,
+            id: self.new_id(),
             folder,
             environments: Vec::new(),
             owners: BTreeSet::new(),
@@ -127,6 +125,12 @@ impl<'c> Planner<'_, 'c> {
             expand: None,
             mask: None,
         })
+    }
+
+    fn new_id(&self) -> [u8; 16] {
+        let mut id = [0; 16];
+        self.projects.entropy.fill(&mut id);
+        id
     }
 
     fn requested(
@@ -226,7 +230,7 @@ impl<'c> Planner<'_, 'c> {
         let environment = match recorded {
             Some(recorded) => Environment { read_role, write_role, ..recorded },
             None => Environment {
-                id: self.new_id(project, &write_role)?,
+                id: Some(EnvironmentId::from_bytes(self.new_id())),
                 ..Environment::new(name, is_folder, read_role, write_role)
             },
         };

@@ -14,7 +14,7 @@ use hyperion_vault_core::policy::{Role, Rule};
 use hyperion_vault_core::project::Project;
 use hyperion_vault_core::secret::{Secret, SecretFormat};
 use hyperion_vault_core::shell::ShellCommand;
-use hyperion_vault_core::state::table::roles;
+use hyperion_vault_core::state::table::{restore, roles};
 
 use super::plan::{Planner, parse_environment, taken};
 use super::roles::pattern;
@@ -89,6 +89,10 @@ impl Planner<'_, '_> {
     }
 
     fn move_all(&mut self, moved: Vec<Secret>, from: &SecretName, to: &SecretName) -> Result<(), AppError> {
+        // The restore has checked which environment each name stands for, and cannot do so as it activates.
+        if restore::get(&**self.view)?.staging.is_some_and(|staging| staging.prefix.is_some()) {
+            return Err(AppError::Conflict("a restore is running; rename when it has ended".to_owned()));
+        }
         self.carry_deleted(&moved, from, to)?;
         self.carry_notifications(from, to)?;
         let mut names = Vec::new();

@@ -239,7 +239,7 @@ impl Backups {
         if !is_own && request.prefix.is_none() {
             self.import_coverage(import).await?;
         }
-        // Staging takes long enough for a rename.
+        // Renames are refused during staging, but may have been under way or made by an earlier release.
         self.refuse_other_environment(&environments, is_own)?;
         let switch = SwitchRestore { id, chunks, caller: caller.fingerprint };
         self.dependencies.replica.record_rights(Command::SwitchRestore(switch.clone()), audit).await?;

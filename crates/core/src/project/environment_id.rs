@@ -1,7 +1,9 @@
 //! The permanent IDs of environments.
 //!
-//! An ID is normally derived from the project's ID and the first name of the environment's write role, which a rename keeps.
-//! It is stored only if that role is replaced or its name was used before, so most records keep their feature level.
+//! A new environment gets a random ID. One from before IDs derives it from its write role, until the record is next written.
+//!
+//! The record's encryption authenticates stored IDs, and its MAC leaves them out. So an earlier release can skip them and
+//! still verify a backup.
 
 use std::fmt;
 
@@ -55,11 +57,11 @@ impl Project {
         }
     }
 
-    /// Leaves only the IDs that must be stored.
-    pub fn omit_derived_ids(&mut self) {
-        for environment in &mut self.environments {
-            let derived = EnvironmentId::derive(&self.id, environment);
-            environment.id.take_if(|id| *id == derived);
-        }
+    /// Returns the record as a release without IDs decodes it.
+    #[must_use]
+    pub fn without_ids(&self) -> Project {
+        let mut project = self.clone();
+        project.environments.iter_mut().for_each(|environment| environment.id = None);
+        project
     }
 }

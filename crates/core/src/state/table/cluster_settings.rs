@@ -66,6 +66,10 @@ pub fn mac_input(
     name: &AuthName,
     setting: &ClusterSetting,
 ) -> Result<Vec<u8>, EncodeError> {
+    if let ClusterSetting::Project(project) = setting {
+        let signed = ClusterSetting::Project(Box::new(project.without_ids()));
+        return encode_after(grant::CLUSTER_SETTING_LABEL, &(mount, name, &signed));
+    }
     encode_after(grant::CLUSTER_SETTING_LABEL, &(mount, name, setting))
 }
 

@@ -67,6 +67,13 @@ async fn development_server() -> Vault {
     old
 }
 
+/// A copy of an environment is another environment.
+async fn without_ids(vault: &Vault, path: &str) -> Value {
+    let mut found = get(vault, path).await;
+    found.as_object_mut().unwrap().remove("environment_ids");
+    found
+}
+
 /// Regression test: the copy was called verified without roles and projects, and with text secrets turned into maps.
 #[tokio::test]
 async fn moves_a_development_server() {
@@ -89,7 +96,7 @@ async fn moves_a_development_server() {
     for path in
         ["secrets/text", "secrets/pair", "secrets/shop/dev", "roles/ci", "admin/projects/%2Fteam%2Fblog"]
     {
-        assert_eq!(get(&new, path).await, get(&old, path).await, "{path}");
+        assert_eq!(without_ids(&new, path).await, without_ids(&old, path).await, "{path}");
     }
     let shop = "admin/projects/shop";
     assert_eq!(get(&new, shop).await["environments"], get(&old, shop).await["environments"]);
@@ -166,12 +173,7 @@ async fn layers_and_shares_arrive_with_their_roles() {
         migrate((&old, ADMIN), &new, &[WITHOUT_LOGINS], 0);
         for path in ["admin/projects/shop", "admin/projects/tools", "roles/shop-prod", "roles/shop-prod-read"]
         {
-            let [copy, original] = [get(&new, path).await, get(&old, path).await].map(|mut found| {
-                // A copy of an environment is another environment.
-                found.as_object_mut().unwrap().remove("environment_ids");
-                found
-            });
-            assert_eq!(copy, original, "{path}");
+            assert_eq!(without_ids(&new, path).await, without_ids(&old, path).await, "{path}");
         }
     };
     copy_and_compare().await;
