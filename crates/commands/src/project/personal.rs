@@ -63,6 +63,16 @@ impl Personal {
         Ok(Personal { path, entries })
     }
 
+    /// Like [`Personal::save`], for overrides that were read before their environment may have been created.
+    pub(super) fn save_for(&self, project: &Project, environment: &Environment) -> anyhow::Result<()> {
+        let mut current = Personal::read(project, environment)?;
+        if current.path == self.path {
+            return self.save();
+        }
+        current.entries.overlay(self.entries.clone())?;
+        current.save()
+    }
+
     pub(super) fn save(&self) -> anyhow::Result<()> {
         let text = write(&self.entries, OutputFormat::Json)?.text;
         anyhow::ensure!(
@@ -79,7 +89,17 @@ impl Project {
         if self.name.is_none() {
             return Ok(Entries::default());
         }
-        Ok(Personal::of(self, &self.environment()?, record.and_then(|it| it.id.as_deref()))?.entries)
+        let environment = self.environment()?;
+        let known = self.known_ids();
+        let known = id_in(&known, &environment);
+        // A cached record can be older than IDs.
+        let id = record.and_then(|it| it.id.as_deref()).or(known);
+        let mut entries = Personal::of(self, &environment, id)?.entries;
+        if id.is_some() && known.is_none() {
+            // They have not moved yet, because they were saved offline or the directory is read-only.
+            entries.overlay(Personal::of(self, &environment, None)?.entries)?;
+        }
+        Ok(entries)
     }
 
     /// Takes note of the `record` that the server has just sent for the chosen environment. It spends no use of a token.
@@ -96,9 +116,18 @@ impl Project {
         let mut ids = self.known_ids();
         ids.remove(recorded_name(&environment));
         ids.extend(id.map(|id| (recorded_name(&environment).to_owned(), id.to_owned())));
-        // Only hints and offline edits need the IDs, and the directory may be read-only.
-        drop(self.remember(&ids));
         let may_be_renamed = record.is_none_or(|it| it.id.is_none() || it.has_renames);
+        if let Err(error) = self.remember(&ids)
+            && id_in(&self.known_ids(), &environment).is_none()
+        {
+            // In a read-only directory, overrides are still found by name. That is only safe without renames.
+            if !may_be_renamed {
+                return Ok(());
+            }
+            if !Personal::of(self, &environment, None)?.entries.is_empty() {
+                return Err(error);
+            }
+        }
         by_name::migrate(self, client, &[(environment, id)], may_be_renamed).await
     }
 
@@ -110,7 +139,8 @@ impl Project {
         will_write: bool,
     ) -> anyhow::Result<()> {
         let Some(name) = self.name.as_ref().filter(|_| will_write || has_any()) else { return Ok(()) };
-        let client = &client.clone().reaching_within(Duration::ZERO);
+        // A lagging follower could name the environment that has since become production.
+        let client = &client.linearizable().reaching_within(Duration::ZERO);
         if !client.has_credentials() {
             return self.identify_without_token(client).await;
         }
@@ -152,7 +182,7 @@ impl Project {
 
     /// Moves overrides that have no ID. A server that records no renames could not tell later where they belong.
     pub(super) fn rename_personal(&self, from: &str, to: &str) -> anyhow::Result<()> {
-        by_name::absorb(Personal::at(by_name::file_of(self, to))?, by_name::file_of(self, from))
+        by_name::absorb(Personal::at(by_name::file_of(self, to))?, by_name::file_of(self, from)).map(drop)
     }
 
     fn ids_file(&self) -> Option<PathBuf> {
@@ -173,11 +203,14 @@ impl Project {
         if let Ok(chosen) = self.environment()
             && let Some(former) = id_in(&known, &chosen).filter(|former| Some(*former) != id_in(ids, &chosen))
             && (id_in(ids, &chosen).is_some() || ids.values().all(|id| id != former))
-            && !Personal::of(self, &chosen, Some(former))?.entries.is_empty()
+            && let Personal { path: Some(path), entries } = Personal::of(self, &chosen, Some(former))?
+            && !entries.is_empty()
         {
             warn(&format!(
-                "{} is no longer the environment for which you saved personal overrides, so they don't apply to it",
-                chosen.map()
+                "{} is no longer the environment for which you saved personal overrides, so they don't apply to it; they \
+                 stay in {}",
+                chosen.map(),
+                path.display()
             ));
         }
         save(self.ids_file().as_deref(), &serde_json::to_string(ids)?)

@@ -151,7 +151,12 @@ impl Plan {
     }
 
     /// Adds a line to `steps` for each change that it has made, also if it fails.
-    pub(super) async fn apply(&mut self, client: &Client, steps: &mut Vec<String>) -> anyhow::Result<()> {
+    pub(super) async fn apply(
+        &mut self,
+        client: &Client,
+        project: &Project,
+        steps: &mut Vec<String>,
+    ) -> anyhow::Result<()> {
         let start = steps.len();
         if self.changes.filled.is_empty() || !self.registration.steps().is_empty() {
             self.registration.apply(client, steps).await?;
@@ -167,8 +172,11 @@ impl Plan {
         if let Some(inheritance) = &self.inheritance {
             steps.extend(inheritance.apply(client).await);
         }
-        for (_, personal) in &self.draft.personal {
-            personal.save()?;
+        if !self.draft.personal.is_empty() && !self.registration.steps().is_empty() {
+            project.identify_environments(client, true).await?;
+        }
+        for (environment, personal) in &self.draft.personal {
+            personal.save_for(project, environment)?;
         }
         let maps = Vec::from_iter(self.draft.personal.iter().map(|(environment, _)| environment.map()));
         steps.extend(

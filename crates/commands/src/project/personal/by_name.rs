@@ -16,6 +16,7 @@ use serde_json::json;
 
 use super::{ASK_TIMEOUT, Personal, file, folder, save, warn};
 use crate::http_status::NOT_FOUND;
+use crate::output::{printable, report_error};
 use crate::project::{Environment, Project};
 
 pub(super) fn file_of(project: &Project, map: &str) -> Option<PathBuf> {
@@ -49,27 +50,35 @@ pub(super) async fn migrate(
         let map = environment.map();
         let former =
             renames_of(&renames, &map).into_iter().rev().map(|it| file_before(project, &it.from, it));
+        let mut has_moved = false;
         for source in former.chain([file_of(project, &map)]) {
-            absorb(Personal::of(project, environment, *id)?, source)?;
+            has_moved |= absorb(Personal::of(project, environment, *id)?, source)?;
+        }
+        if has_moved && id.is_some() {
+            report_error(&printable(&format!(
+                "note: your personal overrides for {map} are now stored by the environment's ID, where earlier releases of \
+                 this program don't find them"
+            )));
         }
     }
     Ok(())
 }
 
-/// Moves the overrides in `source` to `target`. They are saved before they are removed.
-pub(super) fn absorb(mut target: Personal, source: Option<PathBuf>) -> anyhow::Result<()> {
+/// Moves the overrides in `source` to `target`, and returns whether there were any. They are saved before they are removed.
+pub(super) fn absorb(mut target: Personal, source: Option<PathBuf>) -> anyhow::Result<bool> {
     let Some(source) = source.filter(|source| source.exists() && Some(source) != target.path.as_ref()) else {
-        return Ok(());
+        return Ok(false);
     };
     let entries = Personal::at(Some(source.clone()))?.entries;
-    if !entries.is_empty() {
+    let has_entries = !entries.is_empty();
+    if has_entries {
         target.entries.overlay(entries)?;
         target.save()?;
     }
     match fs::remove_file(&source) {
         Err(error) if source.exists() => Err(error).context(source.display().to_string()),
         // Another command may be doing the same.
-        _ => Ok(()),
+        _ => Ok(has_entries),
     }
 }
 

@@ -66,6 +66,11 @@ fn printed_jobs_create_use_and_delete_their_previews() {
     ada.expect("project show shop", 0, "preview/pr-12");
     let copied = admin.ok("env copy KEY --in shop --from preview/pr-12 --to preview --dry-run");
     assert!(copied.contains("also reach what inherits shop/preview: its previews"), "{copied}");
+    ada.expect(
+        "env mv KEY NAME --in shop -e preview --dry-run",
+        0,
+        "KEY in shop/preview/pr-12 keeps its name",
+    );
     run(&github["run"], &github["env"], "closed", "deleted preview shop/preview/pr-12");
     ada.expect("env delete preview/fix-cart --in shop --yes", 0, "deleted preview");
     run(&gitlab["script"][0], &gitlab["variables"], "closed", "");

@@ -8,9 +8,11 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::{Cli, start, token, user};
+use crate::backup::restore;
 use crate::terminal::{shell_in_pty, shell_line};
 use crate::vault::{ADMIN, Vault, expect};
 
+const PERSONAL: &str = "config/hyperion-vault/personal";
 const SWAP: [[&str; 2]; 3] = [["dev", "tmp"], ["prod", "dev"], ["tmp", "prod"]];
 
 /// Creates `shop/dev` and `shop/prod`, whose `WHO` is their first name.
@@ -53,7 +55,7 @@ fn backup_level(admin: &Cli<'_>) -> Value {
 
 /// Saves an override as releases without IDs did.
 fn save_by_name(vault: &Vault, map: &str, value: &str) {
-    let folder = vault.home().join("config/hyperion-vault/personal");
+    let folder = vault.home().join(PERSONAL);
     fs::create_dir_all(&folder).unwrap();
     let name = hex::encode(Sha256::digest(json!([null, null, map]).to_string()));
     fs::write(folder.join(format!("{name}.json")), json!({"WHO": value}).to_string()).unwrap();
@@ -74,14 +76,12 @@ async fn an_id_survives_every_change_and_is_never_reused() {
     assert_eq!([&swapped["dev"], &swapped["prod"]], [&first["prod"], &first["dev"]]);
     admin.ok("project rename store shop --yes");
     admin.ok("env delete qa --in shop --yes");
-    assert_eq!(backup_level(&admin), LAYERS_SINCE, "none of that stores an ID");
 
     let mut seen = vec![swapped["qa"].clone()];
     for _ in 0..2 {
         admin.ok("env create qa --in shop");
         let id = ids(&vault, "shop").await["qa"].clone();
         assert!(id.is_string() && !seen.contains(&id), "{id}");
-        assert_eq!(backup_level(&admin), ENVIRONMENT_IDS_SINCE);
         seen.push(id);
         admin.ok("env delete qa --in shop --yes");
     }
@@ -89,7 +89,18 @@ async fn an_id_survives_every_change_and_is_never_reused() {
     // A widened role is replaced.
     admin.ok("role edit shop-dev --allow read:other");
     admin.expect("project create shop", 0, "created role");
-    assert_eq!(ids(&vault, "shop").await["prod"], first["dev"]);
+    let last = ids(&vault, "shop").await;
+    assert_eq!(last["prod"], first["dev"]);
+    assert_eq!(backup_level(&admin), LAYERS_SINCE, "an earlier release can skip the IDs");
+
+    // A node of an earlier release may still be a member.
+    for (new, shown) in [(start(), last), (just_below_ids(), Value::Null)] {
+        let restorer = Cli::admin(&new);
+        restorer.save("all.jsonl", admin.ok("backup -"));
+        restorer.ok("restore all.jsonl --yes");
+        assert_eq!(who(&restorer, "prod"), "dev");
+        assert_eq!(ids(&new, "shop").await, shown);
+    }
 }
 
 #[tokio::test]
@@ -164,6 +175,36 @@ async fn overrides_by_name_go_to_the_environment_for_which_they_were_written() {
     }
 }
 
+#[test]
+fn overrides_apply_before_they_can_move_to_their_id() {
+    let vault = start();
+    let admin = shop(&vault);
+    let run = "run --in shop -e dev --cache 1h --cache-dir cache -- printenv WHO";
+    assert_eq!(admin.ok(run), "dev\n");
+    vault.signal("STOP");
+    admin.piped("env set WHO --personal --in shop -e dev", "mine", 0, "");
+    assert_eq!(admin.expect(run, 0, "cached"), "mine\n");
+
+    vault.signal("CONT");
+    // Unlike a read-only directory, these stop root too.
+    let blockers = ["projects", "environments"].map(|name| vault.home().join(PERSONAL).join(name));
+    blockers.iter().for_each(|path| fs::write(path, "").unwrap());
+    assert_eq!(who(&admin, "dev"), "mine");
+    blockers.iter().for_each(|path| fs::remove_file(path).unwrap());
+    assert_eq!(admin.expect(run, 0, "earlier releases"), "mine\n");
+}
+
+#[tokio::test]
+async fn nothing_is_renamed_during_a_prefix_restore() {
+    let vault = Vault::start(&[("HYPERION_VAULT_PAUSE_RESTORE_AT", "staged")]);
+    let admin = shop(&vault);
+    tokio::select! {
+        _ = vault.wait_for_log("restore paused") => {}
+        response = restore(&vault, "?prefix=shop/", admin.ok("backup -")) => panic!("{response:?}"),
+    }
+    admin.expect("env rename dev local --in shop --yes", 1, "a restore is running");
+}
+
 /// Regression test: production's values were restored under a name that the readers of dev had taken over.
 #[tokio::test]
 async fn a_prefix_restore_gives_no_values_to_another_environment() {
@@ -177,6 +218,12 @@ async fn a_prefix_restore_gives_no_values_to_another_environment() {
     assert_eq!([who(&admin, "dev"), who(&admin, "prod")], ["prod", "dev"]);
 
     rename(&vault, &SWAP).await;
+    // Regression: the renamed environment was deleted for good, and its values returned without its roles and layers.
+    rename(&vault, &[["prod", "live"]]).await;
+    admin.expect(restore, 1, "would delete shop/live, which was shop/prod");
+    admin.ok("restore adopted.jsonl --prefix shop/dev --yes");
+    assert_eq!(who(&admin, "live"), "prod");
+    rename(&vault, &[["live", "prod"]]).await;
     admin.piped("env set WHO --in shop -e prod", "damaged", 0, "");
     admin.ok(restore);
     assert_eq!([who(&admin, "dev"), who(&admin, "prod")], ["dev", "prod"]);
@@ -189,6 +236,9 @@ async fn a_prefix_restore_gives_no_values_to_another_environment() {
     admin.ok("project delete shop --keep-secrets --yes");
     admin.ok("backup plain.jsonl");
     admin.ok("project create shop");
+    rename(&vault, &[["dev", "local"]]).await;
+    admin.expect("restore plain.jsonl --prefix shop/ --yes", 1, "would delete shop/local");
+    rename(&vault, &[["local", "dev"]]).await;
     admin.ok("restore plain.jsonl --prefix shop/ --yes");
     rename(&vault, &SWAP).await;
     admin.expect("restore plain.jsonl --prefix shop/ --yes", 1, "today's shop/dev was shop/prod");
@@ -229,16 +279,29 @@ async fn a_confirmation_is_bound_to_its_plan() {
     admin.ok("project create wiki -e dev");
     expect(delete(Some(&shown)), 200).await;
 
-    // A colleague swaps the names while the prompt is open.
-    admin.ok("env create dev --in shop");
-    let renames = SWAP.map(|[from, to]| shell_line(&["env", "rename", from, to, "--in", "shop", "--yes"]));
-    let line = format!(
-        "(for _ in $(seq 400); do grep -qs will screen && break; sleep 0.05; done; {}; echo swapped) </dev/null & \
-         {} 2>screen; cat screen",
-        renames.join("; "),
-        shell_line(&["env", "delete", "dev", "--in", "shop"])
-    );
-    let (_, shown) = shell_in_pty(&vault, &line, &[("swapped", "dev")]);
+    admin.ok("env create dev --from prod --in shop --yes");
+    admin.piped("env set WHO --in shop -e dev", "dev", 0, "");
+    let shown = swap_at_prompt(&vault, "env delete dev --in shop", "will", "dev");
     assert!(shown.contains("the plan has changed"), "{shown}");
     assert_eq!(who(&admin, "dev"), "prod");
+
+    admin.piped("env set URL --in shop -e dev", "${WHO}", 0, "");
+    let shown = swap_at_prompt(&vault, "env unset WHO --in shop -e dev", "refers to", "yes");
+    assert_eq!([who(&admin, "dev"), who(&admin, "prod")], ["dev", "prod"], "{shown}");
+
+    admin.save("qa.env", "KEY=value\n");
+    let shown = swap_at_prompt(&vault, "init --name shop --file qa=qa.env", "qa.env", "yes");
+    assert!(shown.contains("the plan has changed"), "{shown}");
+}
+
+/// A colleague swaps the names once `command` has printed `preview`. Then it gets its `answer`.
+fn swap_at_prompt(vault: &Vault, command: &str, preview: &str, answer: &str) -> String {
+    let renames = SWAP.map(|[from, to]| shell_line(&["env", "rename", from, to, "--in", "shop", "--yes"]));
+    let line = format!(
+        "rm -f screen; (for _ in $(seq 400); do grep -qs '{preview}' screen && break; sleep 0.05; done; {}; echo swapped) \
+         </dev/null & {} >screen 2>&1; cat screen",
+        renames.join("; "),
+        shell_line(&Vec::from_iter(command.split(' ')))
+    );
+    shell_in_pty(vault, &line, &[("swapped", answer)]).1
 }
