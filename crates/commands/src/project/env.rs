@@ -96,10 +96,12 @@ impl EnvCommand {
             Self::List { .. } | Self::Get { .. } | Self::Export(_) | Self::Diff(_) | Self::History(_) => {
                 Some(Purpose::Read)
             }
-            Self::Set(_) | Self::Unset(_) | Self::Mv(_) | Self::Edit | Self::Rollback(_) => {
-                Some(Purpose::Change)
-            }
-            Self::Import(_) => Some(Purpose::Import),
+            Self::Set(_)
+            | Self::Unset(_)
+            | Self::Mv(_)
+            | Self::Edit
+            | Self::Import(_)
+            | Self::Rollback(_) => Some(Purpose::Change),
             Self::Copy(_) | Self::Lifecycle(_) => None,
         }
     }
@@ -134,7 +136,10 @@ pub fn run(args: &EnvArgs) -> anyhow::Result<()> {
             }
             EnvCommand::Copy(args) => copy::run(&writer, &project, args).await,
             EnvCommand::Edit => write::edit(&writer, &project).await,
-            EnvCommand::Import(args) => import::run(&writer, &project, args).await,
+            EnvCommand::Import(import) => {
+                let outer = args.environment.is_none().then(|| project.other_inherited(&args.remote));
+                import::run(&writer, &project, outer.flatten().as_deref(), import).await
+            }
             EnvCommand::History(args) => args.run(&client, &project.editable_map()?).await,
             EnvCommand::Rollback(args) => args.run(&writer, &project.editable_map()?).await,
             EnvCommand::Lifecycle(_) if args.environment.is_some() => {

@@ -23,8 +23,6 @@ pub(crate) enum Purpose {
     Read,
     /// A script that changes the default environment must not change production because it was started with its values.
     Change,
-    /// A change that may store what an export has just read, so both must mean the same environment.
-    Import,
 }
 
 /// Returns the variable's value for a program that runs in `environment`. `project` is a full path.
@@ -35,6 +33,19 @@ pub(crate) fn variable_for(environment: &str, project: &str) -> String {
     let is_kept = |item: &&str| item.split_once('@').is_none_or(|(_, other)| scope_of(other) != scope);
     Vec::from_iter([own.as_str()].into_iter().chain(inherited.split_terminator(',').filter(is_kept)))
         .join(",")
+}
+
+/// Warns if an outer `run` has set the variables of another environment of the same project. Takes the result of
+/// [`variable_for`].
+pub(crate) fn mixed_environments_warning(variable: &str) -> Option<String> {
+    let (own, scope) = variable.split(',').next()?.split_once('@')?;
+    let inherited = inherited_text();
+    let mut scoped = inherited.split(',').filter_map(|item| item.split_once('@'));
+    let (outer, _) = scoped.find(|(name, other)| *name != own && scope_of(other) == scope)?;
+    Some(printable(&format!(
+        "warning: an outer `run` has set the variables of {outer}, so the program also gets those that {own} lacks; to \
+         avoid that, start it outside that `run`"
+    )))
 }
 
 /// Spells a project's name or full path as the variable does.
@@ -80,6 +91,12 @@ impl Project {
         self.choose(option.or(inherited.as_deref()))
     }
 
+    /// Returns the environment that a read would inherit, unless it is the chosen one.
+    pub(super) fn other_inherited(&self, remote: &MountRemote) -> Option<String> {
+        let inherited = self.inherited_choice(remote, Purpose::Read).ok()?;
+        inherited.filter(|name| self.environment.as_ref() != Some(name))
+    }
+
     fn inherited_choice(&self, remote: &MountRemote, purpose: Purpose) -> Result<Option<String>, UsageError> {
         static WARNED: Once = Once::new();
         let text = inherited_text();
@@ -107,11 +124,6 @@ impl Project {
         let (default, reason) = match (for_own, purpose, default) {
             (Some(_), Purpose::Read, _) => return Ok(Some(name.clone())),
             (_, _, None) => return Ok(general),
-            (Some(_), Purpose::Import, Some(default)) => {
-                return Err(UsageError(format!(
-                    "the outer `run` selected {name}, but the default is {default}; pass -e NAME to say which one to change"
-                )));
-            }
             (Some(_), Purpose::Change, Some(default)) => (default, "which does not apply to changes"),
             (None, _, Some(default)) => (default, "which is another project"),
         };

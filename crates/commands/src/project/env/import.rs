@@ -5,12 +5,15 @@ use std::collections::BTreeMap;
 use clap::Args;
 use hyperion_vault_api::client::Client;
 use hyperion_vault_formats::keys::key_of;
+use hyperion_vault_formats::mask::maskable_parts;
 use hyperion_vault_formats::{Entries, Entry, Variables};
 use serde::Serialize;
 
 use super::impact::{Impact, read_layers};
-use super::write::{Outcome, WriteOptions, read_stored};
+use super::write::{Outcome, WriteOptions, read_with_expansion};
 use crate::confirm::confirm;
+use crate::failure::UsageError;
+use crate::input::variable;
 use crate::output::{self, or_dash, table};
 use crate::project::environment::{are_equal, material_of};
 use crate::project::{Project, restriction_warning, show_preview};
@@ -53,16 +56,29 @@ pub(super) struct Report {
     pub(super) variables: Vec<Row>,
 }
 
-pub(super) async fn run(client: &Client, project: &Project, args: &ImportArgs) -> anyhow::Result<()> {
+/// `outer` is another environment of the project, in whose `run` this command was started without `-e`.
+pub(super) async fn run(
+    client: &Client,
+    project: &Project,
+    outer: Option<&str>,
+    args: &ImportArgs,
+) -> anyhow::Result<()> {
     let WriteOptions { dry_run, format } = &args.options;
     let (file, mut remarks) = args.input.read_map()?;
     let map = project.editable_map()?;
-    let stored = read_stored(client, &map).await?;
+    let (stored, expands) = read_with_expansion(client, project, &map).await?;
     let mut layers = read_layers(client, project).await?;
     layers.retain(|(name, _)| *name != map);
     let exported = Exported::read(client, project, &stored.entries, &layers).await;
-    let (after, variables) = plan(&file, &stored.entries, &layers, &exported, args.merge)?;
+    let (after, variables) = plan(&file, &stored.entries, &layers, &exported, args.merge, expands)?;
     check_limits(&map, &material_of(&after)?)?;
+    if let Some((outer, name)) = outer.zip(first_from_outer_run(&stored.entries, &after)) {
+        let message = format!(
+            "this would store {outer}'s {name} in {map}, because the outer `run` selected {outer}; pass -e NAME to say \
+             which one to change"
+        );
+        return Err(UsageError(message).into());
+    }
     let mut warnings =
         Impact { client, project, map: &map, before: &stored.entries }.of_removal(&after).await;
     warnings.extend(copy_warnings(project, &map, &stored.entries, &layers, &after));
@@ -83,6 +99,18 @@ pub(super) async fn run(client: &Client, project: &Project, args: &ImportArgs) -
         Some(version) => format!("updated {map} (version {version})"),
         None if is_same => "already up to date".to_owned(),
         None => "nothing was changed".to_owned(),
+    })
+}
+
+/// Returns a changed variable whose new value this process also has in its environment. Inside a `run`, that is a sign
+/// of `env export | env import`, which reads one environment and would write another. Values such as `true` don't count.
+fn first_from_outer_run(stored: &Entries, after: &Entries) -> Option<String> {
+    after.iter().find_map(|(key, entry)| {
+        let text = entry.text();
+        let name = Variables::default().for_key(key).ok()?;
+        let is_changed = stored.get(key).is_none_or(|old| old.text() != text);
+        let is_distinctive = maskable_parts(text.as_bytes()).next().is_some();
+        (is_changed && is_distinctive && variable(&name)? == text).then_some(name)
     })
 }
 
@@ -162,6 +190,7 @@ pub(super) fn plan(
     layers: &[(String, Entries)],
     exported: &Exported,
     merge: bool,
+    expands: bool,
 ) -> anyhow::Result<(Entries, Vec<Row>)> {
     let inherited = |key: &str| find_inherited(layers, key);
     let mut after = Entries::default();
@@ -186,7 +215,7 @@ pub(super) fn plan(
             }
         };
         kept.map(|entry| after.insert_copy(key, entry)).transpose()?;
-        let warnings = Some(import_note(entry, None)).filter(|note| !note.is_empty());
+        let warnings = Some(import_note(entry, None, expands)).filter(|note| !note.is_empty());
         let note = origin.into_iter().chain(warnings).reduce(|one, other| format!("{one}; {other}"));
         rows.push(Row { name, change, note });
     }

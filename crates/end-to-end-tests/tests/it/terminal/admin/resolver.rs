@@ -219,7 +219,13 @@ fn settings_reach_machines_without_the_file_once_they_are_recorded() {
     assert_eq!(admin.ok("run --all shop/dev -- printenv KEY"), "correct-horse-7\n");
     admin.ok("project edit shop --mask true");
     admin.expect("project show shop", 0, "run output   masked");
-    assert_eq!(admin.ok("run --all shop/dev -- printenv KEY"), "***\n");
+    // Regression: a script that captured the output went on with `***`, and nothing said so.
+    assert_eq!(admin.expect("run --all shop/dev -- printenv KEY", 0, "pass --no-mask"), "***\n");
+    for line in ["run --all shop/dev --mask -- printenv KEY", "run --all shop/dev -- echo done"] {
+        let output = run(&admin, &Vec::from_iter(line.split(' ')), &[]);
+        expect_code(&output, 0, "");
+        assert!(!String::from_utf8_lossy(&output.stderr).contains("--no-mask"), "{output:?}");
+    }
 }
 
 /// Regression: under `run -e prod`, a script that called `run` got the default environment.
@@ -242,7 +248,13 @@ fn a_command_inside_run_keeps_the_environment() {
         ("run -e prod", "run -- printenv WHO", "shop/prod", ""),
         ("run --all shop/prod", "run --in shop -- printenv WHO", "shop/prod", ""),
         ("run -e prod", "env get WHO", "shop/prod", ""),
-        ("run -e prod", "run -e staging -- printenv WHO", "shop/staging", ""),
+        ("run -e prod", "run --env X=wiki/prod#WHO -- printenv X", "wiki/prod", "pass -e NAME"),
+        (
+            "run -e prod",
+            "run -e staging -- printenv WHO",
+            "shop/staging",
+            "also gets those that staging lacks",
+        ),
         ("run -e prod", "run --project wiki.toml -- printenv WHO", "wiki/dev", "another project"),
         ("run -e prod", "env unset WHO --dry-run", "from shop/dev", "does not apply to changes"),
     ] {
@@ -252,7 +264,12 @@ fn a_command_inside_run_keeps_the_environment() {
     }
     // Regression: the import stored production's values in the default environment.
     let round_trip = "export VAULT_TOKEN=$OWN_TOKEN; \"$0\" env export | \"$0\" env import - --yes";
-    expect_code(&nested("run -e prod", round_trip), 2, "pass -e NAME to say which one to change");
+    expect_code(&nested("run -e prod", round_trip), 2, "would store prod's WHO in shop/dev");
+    // Any other import still changes the default environment, as it did before `run` set the variable.
+    let seed = "export VAULT_TOKEN=$OWN_TOKEN; echo SEED=its-own-value | \"$0\" env import - --merge --yes";
+    let seeded = nested("run -e prod", seed);
+    expect_code(&seeded, 0, "does not apply to changes");
+    assert!(String::from_utf8_lossy(&seeded.stdout).contains("updated shop/dev"), "{seeded:?}");
     // Regression: each `run` erased what had been chosen for other projects.
     let wiki = "VAULT_TOKEN=$OWN_TOKEN \"$0\" run --project wiki.toml --";
     let back = format!("{wiki} env VAULT_TOKEN=$OWN_TOKEN \"$0\" env get WHO");
@@ -292,4 +309,7 @@ fn importing_an_export_copies_no_other_secrets() {
     let preview = admin.piped("env import - --dry-run", edited.replace("=paid", "=other"), 0, "");
     assert!(preview.contains("PAY will be stored in shop/dev, although"), "{preview}");
     assert!(preview.contains("GOT will lose its references"), "{preview}");
+    // Regression: the preview said that a reference is not expanded, although the record expands it.
+    let preview = admin.piped("env import - --merge --dry-run", "NEW='${KEY}'", 0, "");
+    assert!(preview.contains("`run` replaces ${NAME}"), "{preview}");
 }
