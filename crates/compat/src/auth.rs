@@ -3,6 +3,7 @@
 
 use hyperion_vault_app::access::logins::{Entry, LoginError, Mode, MountedAuthMethod, Origin};
 use hyperion_vault_app::access::service_tokens::IssuedServiceToken;
+use hyperion_vault_app::state::replica::request;
 use hyperion_vault_auth::{Credential, Purpose, Response, SignOn, SignOnCallback, required};
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::lockout::Guess;
@@ -100,10 +101,10 @@ pub(crate) async fn manage(api: &VaultApi, matched: &RouteMatch, call: &mut Call
     let fields = Fields::parse(&body)?;
     let Some((route, name)) = route else { return Ok(unsupported()) };
     let entry = Entry { mounted: &mounted, caller: &caller, pattern: route.pattern, name };
-    let mode = if is_go_client(call) { Mode::ApiWithoutNotices } else { Mode::Api };
-    let (response, warnings) = api.logins.manage(route.verb, entry, (&fields, mode), &mut call.audit).await?;
+    let (response, warnings) =
+        api.logins.manage(route.verb, entry, (&fields, Mode::Api), &mut call.audit).await?;
     let reply = match response {
-        Response::Empty => Reply::no_content(),
+        Response::Empty => Reply::no_content().with_warnings(notices_for_body(call)),
         Response::Accepted => {
             call.audit.set_success_status(202);
             Reply::json(&()).with_status(202)
@@ -118,9 +119,18 @@ pub(crate) async fn manage(api: &VaultApi, matched: &RouteMatch, call: &mut Call
     Ok(reply.with_warnings(warnings))
 }
 
+/// Takes the notices of a request that has no other content, if its client would not show them in a header.
+pub(crate) fn notices_for_body(call: &mut Call) -> Vec<String> {
+    let notices = if is_go_client(call) { request::take_notices() } else { Vec::new() };
+    if !notices.is_empty() {
+        call.audit.set_success_status(200);
+    }
+    notices
+}
+
 /// Whether the request comes from Vault's Go library, as those of its CLI and of Terraform do. It shows warnings, and
 /// accepts any status of success. Other programs may require a 204, and so get a notice in a header instead.
-pub(crate) fn is_go_client(call: &Call) -> bool {
+fn is_go_client(call: &Call) -> bool {
     call.headers.contains_key("x-vault-request")
         && call
             .headers

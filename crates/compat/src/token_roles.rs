@@ -134,21 +134,19 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
     Ok(Reply::no_content().with_warnings(warnings).with_warnings(kept.into_inner().unwrap_or_default()))
 }
 
-/// Tells the caller if replacing or deleting `former` has stopped renewals. Returns the warning if it belongs in the body.
+/// Tells the caller if replacing or deleting `former` has stopped renewals. Returns the warnings that belong in the body.
 async fn warn_of_renewals(
     api: &VaultApi,
     call: &mut Call,
     name: &AuthName,
     former: Option<TokenRole>,
-) -> Option<String> {
-    let former = former?;
-    let warning = Box::pin(api.service_tokens.stopped_renewals(name, &former)).await?;
-    if !auth::is_go_client(call) {
+) -> Vec<String> {
+    if let Some(former) = former
+        && let Some(warning) = Box::pin(api.service_tokens.stopped_renewals(name, &former)).await
+    {
         request::notify(warning);
-        return None;
     }
-    call.audit.set_success_status(200);
-    Some(warning)
+    auth::notices_for_body(call)
 }
 
 /// Leaves out the durations, for which Vault ignores `null` too.

@@ -33,8 +33,6 @@ pub struct Entry<'a> {
 pub enum Mode<'a> {
     /// The response reports warnings.
     Api,
-    /// Like `Api`, for a client that shows no notices, but accepts a warning in place of an empty response.
-    ApiWithoutNotices,
     /// The fields are those of a declared form.
     Form,
     /// Leaves an equal row alone, and fails with this message if a different one exists.
@@ -82,8 +80,8 @@ impl Logins {
             (Purpose::Setting(_) | Purpose::Transition, Verb::Delete) => {
                 meter::charge_path(|| permit.path())?;
                 self.delete_row(route.purpose, (mount, kind, name), entry.caller, audit).await?;
-                let warning = self.warn_of_renewals((entry.mounted, kind, name), &former, mode, audit).await;
-                return Ok((Response::Empty, Vec::from_iter(warning)));
+                self.warn_of_renewals(entry.mounted, (kind, name), &former).await;
+                return Ok((Response::Empty, Vec::new()));
             }
             // The write checks again. A denied caller must get no validation errors, and cause no hashing or connection.
             (Purpose::Setting(_) | Purpose::Transition, Verb::Write) => {
@@ -104,9 +102,9 @@ impl Logins {
         let mut target =
             RouteTarget { logins: self, permit, route, declared, key, fields, mode, audit, warnings };
         let response = self.run_route((method, entry.mounted), &mut target).await?;
-        let RouteTarget { audit, mut warnings, .. } = target;
+        let RouteTarget { warnings, .. } = target;
         if verb != Verb::Read && matches!(route.purpose, Purpose::Setting(_)) {
-            warnings.extend(self.warn_of_renewals((entry.mounted, kind, name), &former, mode, audit).await);
+            self.warn_of_renewals(entry.mounted, (kind, name), &former).await;
         }
         Ok((response, warnings))
     }
@@ -151,22 +149,16 @@ impl Logins {
         Ok(response)
     }
 
-    /// Tells the caller if a write has stopped renewals. Returns the warning if it belongs in the response.
+    /// Tells the caller if a write has stopped renewals.
     async fn warn_of_renewals(
         &self,
-        (mounted, kind, name): (&MountedAuthMethod, SettingKind, &AuthName),
+        mounted: &MountedAuthMethod,
+        row: (SettingKind, &AuthName),
         former: &View,
-        mode: Mode<'_>,
-        audit: &mut AuditContext,
-    ) -> Option<String> {
-        let warning = Box::pin(self.stopped_renewals(mounted, (kind, name), former)).await?;
-        if mode != Mode::ApiWithoutNotices {
+    ) {
+        if let Some(warning) = Box::pin(self.stopped_renewals(mounted, row, former)).await {
             request::notify(warning);
-            return None;
         }
-        // A response with warnings has content.
-        audit.set_success_status(200);
-        Some(warning)
     }
 
     async fn handle_route(

@@ -63,7 +63,7 @@ impl Target for RouteTarget<'_> {
     }
 
     fn warn(&mut self, warning: String) {
-        if matches!(self.mode, Mode::Api | Mode::ApiWithoutNotices) && !self.warnings.contains(&warning) {
+        if self.mode == Mode::Api && !self.warnings.contains(&warning) {
             // A response with warnings has content.
             self.audit.set_success_status(200);
             self.warnings.push(warning);

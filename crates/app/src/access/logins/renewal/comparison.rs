@@ -20,7 +20,7 @@ use crate::state::scan::scan_settings;
 pub(super) enum RightsChange {
     #[error("a login no longer gives {0}")]
     Lost(String),
-    #[error("a login now has {0}, which restricts what the token may do")]
+    #[error("what a login has gained ({0}) restricts what the token may do")]
     Restricted(String),
 }
 
