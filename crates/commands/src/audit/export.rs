@@ -10,6 +10,7 @@ use hyperion_vault_api::audit::AuditStatus;
 use hyperion_vault_api::audit_export::{AuditRange, EXPORT_FORMAT, ExportLine};
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::time::{parse_rfc3339, rfc3339};
+use hyperion_vault_core::redact::{TOKEN_PREFIX, credentials_in};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use sha2::{Digest, Sha256};
 
@@ -58,8 +59,12 @@ pub(super) async fn run(args: &ExportArgs) -> anyhow::Result<ExitCode> {
     let silent = nodes.iter().filter(|node| !ranges.contains_key(node) && !status.unknown.contains(node));
     missing.extend(silent.map(|node| format!("node {node} did not answer, or runs an older release")));
 
-    let mut file =
-        ExportFile { out: BufWriter::new(io::stdout()), checksum: Sha256::new(), is_complete: true };
+    let mut file = ExportFile {
+        out: BufWriter::new(io::stdout()),
+        checksum: Sha256::new(),
+        is_complete: true,
+        lines_with_tokens: 0,
+    };
     file.put(&ExportLine::Start {
         format: EXPORT_FORMAT,
         since: since.clone(),
@@ -73,6 +78,13 @@ pub(super) async fn run(args: &ExportArgs) -> anyhow::Result<ExitCode> {
     let sha256 = hex::encode(file.checksum.clone().finalize());
     file.put(&ExportLine::End { sha256: sha256.clone() })?;
     file.out.flush().context("standard output")?;
+    if file.lines_with_tokens > 0 {
+        report_error(&format!(
+            "warning: records with an unmasked token: {}. Before you pass the file on, search it for {TOKEN_PREFIX}, and give each \
+             token to `hyperion-vault token revoke`",
+            file.lines_with_tokens
+        ));
+    }
     if !file.is_complete {
         report_error("the export is incomplete");
         return Ok(ExitCode::FAILURE);
@@ -151,6 +163,8 @@ struct ExportFile {
     out: BufWriter<Stdout>,
     checksum: Sha256,
     is_complete: bool,
+    /// Records from before tokens were masked. Masking them now would break their hashes.
+    lines_with_tokens: u64,
 }
 
 impl ExportFile {
@@ -168,6 +182,9 @@ impl ExportFile {
     }
 
     fn put_line(&mut self, line: &str) -> anyhow::Result<()> {
+        if line.contains(TOKEN_PREFIX) && credentials_in(line).any(|found| found.contains(TOKEN_PREFIX)) {
+            self.lines_with_tokens += 1;
+        }
         self.checksum.update(line);
         self.checksum.update("\n");
         writeln!(self.out, "{line}").context("standard output")

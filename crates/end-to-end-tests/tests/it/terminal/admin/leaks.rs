@@ -135,3 +135,21 @@ async fn a_misplaced_credential_is_masked_and_no_name_hides_a_read() {
     admin.ok(&format!("secret mv {name} shop/prod/renamed"));
     expect_unlogged(&vault, &stored);
 }
+
+#[test]
+fn an_export_warns_of_a_token_that_the_log_has_unmasked() {
+    let vault = start();
+    let admin = shop(&vault);
+    let messages = || {
+        let output = run(&vault, &["audit", "export", "--since", "1h"]);
+        assert!(output.status.success());
+        String::from_utf8(output.stderr).unwrap()
+    };
+    let leaked = token(&admin, "web --role shop-prod-read").token;
+    admin.expect(&format!("role show {leaked}"), 3, "");
+    assert!(!messages().contains("unmasked"));
+    // An actor is never masked, so this leaves what an earlier release left for `token revoke hvt_…`.
+    token(&admin, &format!("{leaked} --role shop-prod-read")).ok(READ);
+    let said = messages();
+    assert!(said.contains("records with an unmasked token") && !said.contains(&leaked), "{said}");
+}
