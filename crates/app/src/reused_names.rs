@@ -66,6 +66,12 @@ pub enum Name {
         accessor: String,
         name: String,
     },
+    /// An alias that an operator gives to an entity. Notices name only its auth method, because it can be a role ID.
+    Alias {
+        mount: AuthName,
+        accessor: String,
+        name: String,
+    },
     AuthMount(AuthName),
     SecretsMount(String),
 }
@@ -115,7 +121,8 @@ impl Name {
             | Name::User { .. }
             | Name::Invitee { .. }
             | Name::AppRole { .. }
-            | Name::Account { .. } => {
+            | Name::Account { .. }
+            | Name::Alias { .. } => {
                 format!("{kind} {name} inherits what already belongs to that name: {found}{advice}")
             }
             Name::Group(_) | Name::LoginRole { .. } | Name::AuthMount(_) | Name::SecretsMount(_) => {
@@ -145,6 +152,7 @@ impl Name {
             Name::AppRole { name, .. } => ("AppRole", name.as_str()),
             Name::LoginRole { name, .. } => ("login role", name.as_str()),
             Name::Account { name, .. } => ("account", name.as_str()),
+            Name::Alias { mount, .. } => ("alias at", mount.as_str()),
             Name::AuthMount(path) => ("auth method", path.as_str()),
             Name::SecretsMount(path) => ("mount", path.as_str()),
         }
@@ -178,6 +186,9 @@ impl Name {
                 let fields = [mount.as_str(), accessor.as_str()]
                     .map(|at| [format!("aliases.{at}.name"), format!("aliases.{at}.metadata.")]);
                 found.add_templates(view, fields.as_flattened()).await?;
+            }
+            Name::Alias { mount, accessor, name } => {
+                found.add_alias_name(view, [mount.as_str(), accessor.as_str()], name).await?
             }
             Name::Group(name) => {
                 let placeholder = format!("identity.groups.names.{name}.");

@@ -54,10 +54,19 @@ impl References {
             let of_alias = places.map(|at| format!("aliases.{at}."));
             self.add_templates(view, &[fields, of_alias].concat()).await?;
         } else {
-            self.add_used_templates(view, &places.map(|at| format!("aliases.{at}.name")), alias.as_str())
-                .await?;
+            self.add_alias_name(view, places, alias.as_str()).await?;
         }
         Ok(())
+    }
+
+    /// `places` are the path and the accessor of the auth method. A template can use either.
+    pub(super) async fn add_alias_name(
+        &mut self,
+        view: &View,
+        places: [&str; 2],
+        name: &str,
+    ) -> Result<(), AppError> {
+        self.add_used_templates(view, &places.map(|at| format!("aliases.{at}.name")), name).await
     }
 
     /// Also adds the rules that let others manage this user, and the shares that its holder can list and revoke.

@@ -13,8 +13,9 @@ use hyperion_vault_core::state::table::identities::UniqueKey;
 use super::draft::Draft;
 use super::enrollments::is_placeholder;
 use super::write::metadata;
-use super::{Identities, invalid};
+use super::{Identities, IdentityReader, RightsReader, invalid};
 use crate::error::AppError;
+use crate::reused_names::Name;
 
 /// An update to an alias. `None` leaves a field unchanged.
 #[derive(Debug, Clone, Default)]
@@ -71,7 +72,7 @@ impl Identities {
             IdentityKind::Entity => Box::pin(self.ask_directory(permit.caller(), id, input, audit)).await?,
             IdentityKind::Group => (false, None),
         };
-        self.commit(permit.caller(), audit, |draft| {
+        let plan = |draft: &mut Draft<'_>| {
             let (source, old) = find_alias(draft, kind, id, input)?.unzip();
             let imported = imported_id(draft, kind, input, old.as_ref())?;
             let blank = || {
@@ -99,6 +100,11 @@ impl Identities {
             };
             let is_unchanged = source == target && old.as_ref() == Some(&alias);
             let alias_id = alias.id;
+            // An import brings the same person.
+            let is_taken = kind == IdentityKind::Entity
+                && imported.is_none()
+                && (source != target || !old.as_ref().is_some_and(is_kept));
+            let taken = if is_taken { name_of(draft.reader, &alias)? } else { None };
             if let Some(source) = source.as_ref().filter(|source| Some(*source) != target.as_ref()) {
                 if is_placeholder(&source.identity)? {
                     // The name may be meant for a newcomer.
@@ -112,9 +118,13 @@ impl Identities {
                 Some(target) if is_unchanged && !target.identity.expires => target.identity.id,
                 target => attach(draft, kind, target.as_ref(), alias)?,
             };
-            Ok(WrittenAlias { id: alias_id, owner, is_unchanged, warning: warning.clone() })
-        })
-        .await
+            Ok((WrittenAlias { id: alias_id, owner, is_unchanged, warning: warning.clone() }, taken))
+        };
+        let (written, taken) = self.commit(permit.caller(), audit, plan).await?;
+        if let Some(name) = taken {
+            name.announce_taken(&self.replica, audit).await;
+        }
+        Ok(written)
     }
 
     /// Keeps a write from selecting the former holder of a name. Returns whether it follows a rename in the directory, and a
@@ -204,6 +214,14 @@ fn untie_if_renamed(old: &Alias, alias: &mut Alias, is_delegated: bool) -> Resul
         };
     }
     Ok(())
+}
+
+/// Returns `None` if the alias's auth method is gone.
+fn name_of(reader: IdentityReader<'_>, alias: &Alias) -> Result<Option<Name>, AppError> {
+    let rights = RightsReader::new(reader)?;
+    let accessor = alias.mount_accessor.to_string();
+    let found = rights.mounts().iter().find(|(_, mount)| mount.api_accessor() == accessor);
+    Ok(found.map(|(path, _)| Name::Alias { mount: path.clone(), accessor, name: alias.name.to_string() }))
 }
 
 fn imported_id(

@@ -15,6 +15,28 @@ async fn notice(request: RequestBuilder, status: u16) -> String {
 }
 
 #[tokio::test]
+async fn warns_vaults_cli_in_the_body() {
+    let vault = with_userpass().await;
+    user(&vault, "bob", json!({})).await;
+    let entity = json!({"name": "bob", "policies": ["payroll"]});
+    let entity = expect(vault.admin(Method::POST, "/v1/identity/entity").json(&entity), 200).await;
+    let methods = expect(vault.admin(Method::GET, "/v1/sys/auth"), 200).await;
+    let accessor = &methods["data"]["userpass/"]["accessor"];
+    let alias = json!({"name": "bob", "mount_accessor": accessor, "canonical_id": entity["data"]["id"]});
+    expect(vault.admin(Method::POST, "/v1/identity/entity-alias").json(&alias), 200).await;
+    let from_cli = |method, name: &str| {
+        let request = vault.admin(method, &format!("/v1/auth/userpass/users/{name}"));
+        let request = request.header("x-vault-request", "true").header("user-agent", "Go-http-client/1.1");
+        request.json(&json!({"password": "new"}))
+    };
+    for method in [Method::DELETE, Method::POST] {
+        let warnings = expect(from_cli(method, "bob"), 200).await["warnings"].to_string();
+        assert!(warnings.contains("inherit") && warnings.contains("payroll"), "{warnings}");
+    }
+    assert_eq!(notice(from_cli(Method::POST, "eve"), 204).await, "");
+}
+
+#[tokio::test]
 async fn announces_a_folder_that_passes_to_the_next_holder_of_a_name() {
     let vault = with_userpass().await;
     Provider::start(&vault).await.sign_on("1", "ada@example.org", 200).await;
@@ -149,7 +171,7 @@ async fn announces_a_personal_folder_that_has_outlived_its_entity() {
         let policy = format!(r#"path "{path}" {{ capabilities = ["read"] }}"#);
         post(&vault, &format!("sys/policies/acl/{name}"), json!({"policy": policy})).await;
     }
-    for name in ["home/adam/key", "home/eve/key"] {
+    for name in ["home/adam/key", "home/eve/key", "home/joe/key"] {
         put_secret(&vault, name).await;
     }
     post(&vault, "old/adam", json!({"key": "v"})).await;
@@ -166,6 +188,13 @@ async fn announces_a_personal_folder_that_has_outlived_its_entity() {
     for (name, expected) in [("adam", json!([inherits("entity adam", "notes")])), ("ada", Value::Null)] {
         assert_eq!(post(&vault, "identity/entity", json!({"name": name})).await["warnings"], expected);
     }
+    let accessor = get(&vault, "sys/auth/userpass").await["data"]["accessor"].take();
+    let alias = |name: &str| json!({"name": name, "mount_accessor": accessor});
+    let expected = json!([inherits("alias at userpass", "home")]);
+    assert_eq!(post(&vault, "identity/entity-alias", alias("joe")).await["warnings"], expected);
+    let repeated = vault.admin(Method::POST, "/v1/identity/entity-alias").json(&alias("joe"));
+    assert_eq!(notice(repeated, 204).await, "");
+    assert_eq!(post(&vault, "identity/entity-alias", alias("kim")).await["warnings"], Value::Null);
 }
 
 /// Regression test: the next account with an address could list and revoke the shares of the earlier one.
