@@ -20,6 +20,8 @@ use crate::output::{self, Format, or_dash, printable, report_error, table};
 use crate::remote::{MountRemote, block_on};
 
 const PARTIAL: &str = "the vault has too many entities or tokens to examine all of them";
+const NOT_LISTED: &str =
+    "Disabled people, shares and wrapped responses are not listed. `access check` names those of one person.";
 
 /// Review who has access, and why
 #[derive(Args)]
@@ -60,6 +62,8 @@ struct Check {
 }
 
 /// List everyone who may do something with a secret or any other path.
+///
+/// It leaves out disabled people, shares and wrapped responses. `access check` names those of one person.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault access who-can read shop/db")]
@@ -150,6 +154,9 @@ async fn review(client: &Client, who: Option<&str>, question: &Question) -> anyh
                 .filter_map(|logins| row(logins, &answer.known_as)),
         ),
     })?;
+    if who.is_none() && !question.format.json {
+        report_error(NOT_LISTED);
+    }
     if report.partial {
         warn(PARTIAL);
     }

@@ -40,6 +40,9 @@ pub(super) async fn run(
     let notes = [
         (more > 0)
             .then(|| format!("{more} more are not shown. hyperion-vault access who-can lists all of them.")),
+        is_listing.then(|| {
+            "Disabled people, shares and wrapped responses are not listed. Check one person to see theirs.".to_owned()
+        }),
         is_partial.then(|| "The vault has too many entities or tokens to examine all of them.".to_owned()),
         (request::basis() != Some(Basis::Current))
             .then(|| "This node cannot reach the leader, so the answer may be out of date.".to_owned()),

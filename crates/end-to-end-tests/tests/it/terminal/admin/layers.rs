@@ -72,6 +72,7 @@ async fn existing_grants_tokens_and_jobs_follow_a_layer() {
     bob.piped("env set KEY --in shop -e base", "other", 4, "");
     assert_eq!(access_of_bob(&ada, "shop"), ["base read [layer of shop/prod]", "prod write []"]);
     admin.expect("access who-can update shop/base", 0, "changing it also changes shop/prod");
+    admin.expect("access who-can read shop/base", 0, "shares and wrapped responses are not listed");
     admin.expect("backup -", 0, "\"feature_level\":17");
 
     ada.expect(REMOVE, 0, "no longer inherit shop/base: person userpass/bob");
