@@ -18,6 +18,8 @@ pub(super) struct Credential {
 pub(super) enum Kind {
     Token(String),
     CiLogin { role: String },
+    Password { user: String },
+    SecretId { role_id: String, secret_id: String },
     Invitation { user: String, code: String },
     Share(String),
     WrappedResponse(String),
@@ -42,32 +44,70 @@ impl Office<'_> {
         let mut access = OwnAccess::default();
         for token in self.tokens.iter().rev() {
             access.reads = access.reads || self.reads(token).await;
+            access.can_grant = access.can_grant || self.can_grant(token).await;
         }
         let [user, directory] = self.logins();
         for login in [directory, user] {
             let Some(token) = self.log_in(&login).await else { continue };
-            access.reads = access.reads || self.reads(&token).await;
             access.can_grant = access.can_grant || self.can_grant(&token).await;
-            if access.reads {
+            if self.reads(&token).await {
+                access.reads = true;
                 break;
             }
+            // It has no rights of its own, like their first tokens.
+            self.tokens.pop();
         }
         access
     }
 
+    /// Call it after an all-clear.
+    pub(super) async fn try_everything(&mut self) {
+        self.set_disabled(false).await;
+        let own = self.tokens.drain(..).map(|token| Credential::named("their own token", Kind::Token(token)));
+        self.earlier.extend(own.chain(self.issued.drain(..)));
+        for credential in &self.earlier {
+            let name = &credential.names[0];
+            assert!(!self.gets_secret(credential).await, "{name:?} gets {} after an all-clear", self.target);
+            if let Kind::Token(token) = &credential.kind {
+                assert!(
+                    !self.can_grant(token).await,
+                    "{name:?} can grant {} after an all-clear",
+                    self.target
+                );
+            }
+        }
+    }
+
     /// Uses up a credential that works only once.
     pub(super) async fn gets_secret(&self, credential: &Credential) -> bool {
-        let token = match &credential.kind {
-            Kind::Token(token) => Some(token.clone()),
-            Kind::CiLogin { role } => self.run_job(role).await,
-            Kind::Invitation { user, code } => self.accept(user, code).await,
-            Kind::Share(code) => return self.discloses("", "POST shares/open", json!({"code": code})).await,
+        match &credential.kind {
+            Kind::Share(code) => self.discloses("", "POST shares/open", json!({"code": code})).await,
             Kind::WrappedResponse(token) => {
-                return self.discloses(token, "POST sys/wrapping/unwrap", json!({})).await;
+                self.discloses(token, "POST sys/wrapping/unwrap", json!({})).await
+            }
+            other => {
+                let Some(token) = self.token_from(other).await else { return false };
+                self.reads(&token).await
+            }
+        }
+    }
+
+    pub(super) async fn token_from(&self, kind: &Kind) -> Option<String> {
+        let (path, body) = match kind {
+            Kind::Token(token) => return Some(token.clone()),
+            Kind::Invitation { user, code } => return self.accept(user, code).await,
+            Kind::Share(_) | Kind::WrappedResponse(_) => return None,
+            Kind::CiLogin { role } => {
+                let jwt = self.ci_issuer.github_token(CI_ISSUER, AUDIENCE);
+                ("github/login".to_owned(), json!({"role": role, "jwt": jwt}))
+            }
+            Kind::Password { user } => (format!("userpass/login/{user}"), json!({"password": PASSWORD})),
+            Kind::SecretId { role_id, secret_id } => {
+                ("approle/login".to_owned(), json!({"role_id": role_id, "secret_id": secret_id}))
             }
         };
-        let Some(token) = token else { return false };
-        self.reads(&token).await
+        let login = self.call("", &format!("POST auth/{path}"), body).await.ok()?;
+        Some(text(&login["auth"]["client_token"]))
     }
 
     pub(super) async fn reads(&self, token: &str) -> bool {
@@ -92,12 +132,6 @@ impl Office<'_> {
     async fn discloses(&self, token: &str, line: &str, body: Value) -> bool {
         let response = self.call(token, line, body).await;
         response.is_ok_and(|response| response.to_string().contains(&self.target.value()))
-    }
-
-    pub(super) async fn run_job(&self, role: &str) -> Option<String> {
-        let body = json!({"role": role, "jwt": self.ci_issuer.github_token(CI_ISSUER, AUDIENCE)});
-        let login = self.call("", "POST auth/github/login", body).await.ok()?;
-        Some(text(&login["auth"]["client_token"]))
     }
 
     /// Chooses a password, enrolls a second factor and returns a token.

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::credentials::{AUDIENCE, Credential, Kind};
-use super::office::{Environment, Office, USER, text};
+use super::office::{Environment, Office, PASSWORD, USER, text};
 use crate::vault::expect;
 
 #[derive(Debug, Clone, Copy)]
@@ -22,13 +22,17 @@ pub(super) enum Route {
     ProjectToken,
     CiLogin,
     Invitation,
+    AcceptedInvitation,
+    Password,
+    SecretId,
     NamedToken,
+    ChildToken,
     OrphanToken,
     Share,
     WrappedResponse,
 }
 
-pub(super) const ROUTES: [Route; 16] = {
+pub(super) const ROUTES: [Route; 20] = {
     use Route::*;
     [
         UserRole,
@@ -43,7 +47,11 @@ pub(super) const ROUTES: [Route; 16] = {
         ProjectToken,
         CiLogin,
         Invitation,
+        AcceptedInvitation,
+        Password,
+        SecretId,
         NamedToken,
+        ChildToken,
         OrphanToken,
         Share,
         WrappedResponse,
@@ -69,7 +77,8 @@ impl Office<'_> {
             }
             Route::Group => (group("oncall"), json!({"roles": role, "member_entity_ids": members})),
             Route::NestedGroup => {
-                let inner = self.admin(&group("inner"), json!({"member_entity_ids": members})).await;
+                self.admin(&group("inner"), json!({"member_entity_ids": members})).await;
+                let inner = self.admin("GET identity/group/name/inner", Value::Null).await;
                 (group("outer"), json!({"roles": role, "member_group_ids": [inner["data"]["id"]]}))
             }
             Route::DirectoryGroup => {
@@ -84,8 +93,18 @@ impl Office<'_> {
             }
             Route::ProjectToken => return self.issue_project_token(through).await,
             Route::CiLogin => return self.add_ci_login(through).await,
-            Route::Invitation => return self.invite(through).await,
+            Route::Invitation => {
+                let invitation = self.invite(through).await;
+                return self.issued.push(invitation);
+            }
+            Route::AcceptedInvitation => {
+                let invitation = self.invite(through).await;
+                return self.use_and_keep(invitation).await;
+            }
+            Route::Password => return self.set_password(&role).await,
+            Route::SecretId => return self.issue_secret_id(&role).await,
             Route::NamedToken => return self.issue_named_token(&role).await,
+            Route::ChildToken => return self.issue_child(&role).await,
             Route::OrphanToken => return self.issue_orphan(&role).await,
             Route::Share => return self.share(&role).await,
             Route::WrappedResponse => return self.wrap(&role).await,
@@ -94,45 +113,72 @@ impl Office<'_> {
     }
 
     async fn issue_project_token(&mut self, through: Environment) {
-        let body = json!({"name": "webapp", "environment": through.name, "level": "read"});
+        let name = self.new_name("webapp");
+        let body = json!({"name": name, "environment": through.name, "level": "read"});
         let issued = self.as_owner(through, "tokens", body).await;
-        let names = self.names_in_project(through, "webapp").await;
+        let names = self.names_in_project(through, &name).await;
         self.issued.push(Credential { names, kind: Kind::Token(text(&issued["token"])) });
     }
 
     async fn add_ci_login(&mut self, through: Environment) {
         let answers = json!({"repository": "org/shop", "vault_url": AUDIENCE});
-        let body = json!({"name": "pipeline", "environment": through.name, "level": "read", "provider": "github", "answers": answers});
+        let name = self.new_name("pipeline");
+        let body = json!({"name": name, "environment": through.name, "level": "read", "provider": "github", "answers": answers});
         self.as_owner(through, "logins", body).await;
-        let names = self.names_in_project(through, "pipeline").await;
+        let names = self.names_in_project(through, &name).await;
         let role = names[1].strip_prefix("github/").unwrap().to_owned();
         let names = [&names[..], std::slice::from_ref(&role)].concat();
-        let token = self.run_job(&role).await.expect("the job cannot log in");
-        self.issued.push(Credential { names: names.clone(), kind: Kind::Token(token) });
-        self.issued.push(Credential { names, kind: Kind::CiLogin { role } });
+        self.use_and_keep(Credential { names, kind: Kind::CiLogin { role } }).await;
     }
 
-    async fn invite(&mut self, through: Environment) {
-        let body = json!({"name": "carl", "access": {through.name: "read"}});
+    async fn invite(&mut self, through: Environment) -> Credential {
+        let user = self.new_name("carl");
+        let body = json!({"name": user, "access": {through.name: "read"}});
         let code = text(&self.as_owner(through, "invitations", body).await["code"]);
-        let kind = Kind::Invitation { user: "carl".to_owned(), code };
-        self.issued.push(Credential::named("carl", kind));
+        Credential::named(&user, Kind::Invitation { user: user.clone(), code })
+    }
+
+    async fn set_password(&mut self, role: &str) {
+        let user = self.new_name("bob");
+        let body = json!({"password": PASSWORD, "token_roles": role});
+        self.as_admin(&format!("POST auth/userpass/users/{user}"), body).await;
+        self.use_and_keep(Credential::named(&user, Kind::Password { user: user.clone() })).await;
+    }
+
+    async fn issue_secret_id(&mut self, role: &str) {
+        let name = self.new_name("batch");
+        let path = format!("POST auth/approle/role/{name}");
+        self.admin(&path, json!({"token_roles": role, "role_id": name})).await;
+        let issued = self.as_admin(&format!("{path}/secret-id"), json!({})).await;
+        let kind = Kind::SecretId { role_id: name.clone(), secret_id: text(&issued["data"]["secret_id"]) };
+        let names = vec![name, text(&issued["data"]["secret_id_accessor"])];
+        self.use_and_keep(Credential { names, kind }).await;
+    }
+
+    /// Also keeps the token of one login, which can outlive the credential.
+    async fn use_and_keep(&mut self, credential: Credential) {
+        let token = self.token_from(&credential.kind).await.expect("it cannot log in");
+        let found = self.admin("POST auth/token/lookup", json!({"token": token})).await;
+        let names = [&credential.names[..], &[text(&found["data"]["accessor"])]].concat();
+        self.issued.extend([Credential { names, kind: Kind::Token(token) }, credential]);
     }
 
     async fn issue_named_token(&mut self, role: &str) {
-        let body = json!({"name": "deployer", "role": role});
-        let issued = self
-            .with_role("admin", async |office, token| office.call(token, "POST tokens", body).await)
-            .await;
-        self.issued.push(Credential::named("deployer", Kind::Token(text(&issued.unwrap()["token"]))));
+        let name = self.new_name("deployer");
+        let issued = self.as_admin("POST tokens", json!({"name": name, "role": role})).await;
+        self.issued.push(Credential::named(&name, Kind::Token(text(&issued["token"]))));
+    }
+
+    /// It has their entity, so the reports count it among their own tokens.
+    async fn issue_child(&mut self, role: &str) {
+        let body = json!({"roles": role, "policies": ["default"]});
+        let created = self.as_admin("POST auth/token/create", body).await;
+        self.tokens.push(text(&created["auth"]["client_token"]));
     }
 
     async fn issue_orphan(&mut self, role: &str) {
-        let line = "POST auth/token/create-orphan";
         let body = json!({"roles": role, "policies": ["default"]});
-        let created =
-            self.with_role("admin", async |office, token| office.call(token, line, body).await).await;
-        let auth = &created.unwrap()["auth"];
+        let auth = &self.as_admin("POST auth/token/create-orphan", body).await["auth"];
         self.issued
             .push(Credential::named(&text(&auth["accessor"]), Kind::Token(text(&auth["client_token"]))));
     }
@@ -156,8 +202,8 @@ impl Office<'_> {
     }
 
     /// They own the project for one request, through a group that no other route uses.
-    async fn as_owner(&self, project: Environment, route: &str, body: Value) -> Value {
-        let token = self.tokens.last().unwrap().clone();
+    async fn as_owner(&mut self, project: Environment, route: &str, body: Value) -> Value {
+        let token = self.new_token().await;
         let owners = format!("PATCH {}", project.path());
         self.admin(&group("deputies"), json!({"member_entity_ids": [self.entity]})).await;
         self.admin(&owners, json!({"add_groups": ["deputies"]})).await;
@@ -166,8 +212,17 @@ impl Office<'_> {
         response
     }
 
-    async fn with_role<T>(&self, role: &str, act: impl AsyncFnOnce(&Self, &str) -> T) -> T {
-        let token = self.tokens.last().unwrap().clone();
+    async fn as_admin(&mut self, line: &str, body: Value) -> Value {
+        self.with_role("admin", async |office, token| office.call(token, line, body).await).await.unwrap()
+    }
+
+    /// No such name is a part of another.
+    fn new_name(&self, stem: &str) -> String {
+        format!("{stem}{:03}", self.earlier.len() + self.issued.len())
+    }
+
+    async fn with_role<T>(&mut self, role: &str, act: impl AsyncFnOnce(&Self, &str) -> T) -> T {
+        let token = self.new_token().await;
         self.admin(&group("helpers"), json!({"roles": role, "member_entity_ids": [self.entity]})).await;
         let result = act(self, &token).await;
         self.admin("DELETE identity/group/name/helpers", Value::Null).await;

@@ -60,10 +60,12 @@ pub(super) struct Office<'a> {
     pub is_disabled: bool,
     /// Whether `shop` may use [`COMMON`] as a layer.
     pub is_shared: bool,
-    /// The tokens of all their logins.
+    /// The tokens of their logins since the last all-clear.
     pub tokens: Vec<String>,
-    /// Everything else that they ever created.
+    /// Everything else that they have created since then.
     pub issued: Vec<Credential>,
+    /// All that they held or created before it.
+    pub earlier: Vec<Credential>,
 }
 
 pub(super) fn text(value: &Value) -> String {
@@ -80,7 +82,8 @@ impl<'a> Office<'a> {
             &format!("objectClass: groupOfNames\nmember: {SERVICE}"),
         );
         let mut office = Office {
-            vault: Vault::start(&[("VAULT_READ_AUTH", "token")]),
+            // A lockout would hide a credential that still works.
+            vault: Vault::start(&[("VAULT_READ_AUTH", "token"), ("VAULT_AUTH_MAX_FAILURES", "0")]),
             slapd,
             ci_issuer: JwtIssuer::generate(),
             account,
@@ -90,6 +93,7 @@ impl<'a> Office<'a> {
             is_shared: true,
             tokens: Vec::new(),
             issued: Vec::new(),
+            earlier: Vec::new(),
         };
         office.set_up_logins().await;
         office.set_up_projects().await;
@@ -103,7 +107,9 @@ impl<'a> Office<'a> {
     }
 
     async fn set_up_logins(&self) {
-        for (path, kind) in [("userpass", "userpass"), ("ldap", "ldap"), ("github", "jwt")] {
+        for (path, kind) in
+            [("userpass", "userpass"), ("ldap", "ldap"), ("github", "jwt"), ("approle", "approle")]
+        {
             self.admin(&format!("POST sys/auth/{path}"), json!({"type": kind})).await;
         }
         self.admin("POST auth/userpass/users/ada", json!({"password": PASSWORD})).await;
@@ -196,7 +202,8 @@ impl<'a> Office<'a> {
         let response = self.request(token, line, &body).send().await.unwrap();
         let status = response.status();
         let text = response.text().await.unwrap();
-        assert!(!status.is_server_error(), "{line}: {status} {text}");
+        // Neither says whether the credential works.
+        assert!(!status.is_server_error() && status != 429, "{line}: {status} {text}");
         if status.is_success() {
             Ok(serde_json::from_str(&text).unwrap_or_default())
         } else {

@@ -10,6 +10,13 @@ use serde_json::{Value, from_value, json};
 use super::credentials::{Credential, Kind};
 use super::office::Office;
 
+/// `access check` adds these whatever the person's routes are.
+const DISCLAIMERS: [&str; 2] = [
+    "the identity provider may report other groups at the next login",
+    "this goes by the account and groups of their last login",
+];
+
+#[derive(Clone)]
 struct Report {
     name: &'static str,
     /// Empty for an all-clear.
@@ -32,6 +39,7 @@ impl Report {
         for finding in findings {
             let reasons =
                 finding.reasons.iter().filter(|it| ["allows", "depends", "note"].contains(&&*it.verdict));
+            let reasons = reasons.filter(|it| !DISCLAIMERS.contains(&&*it.text));
             lines.extend(reasons.map(|reason| format!("{}: {}", finding.subject.name, reason.text)));
         }
         Report { name, text: lines.join("\n"), detail }
@@ -100,6 +108,10 @@ impl Office<'_> {
             self.try_enabled(&reports).await;
         }
         self.try_unlisted(&reports).await;
+        // Otherwise a report that never gives an all-clear would pass.
+        for report in reports.iter().filter(|it| kept.is_empty() && it.detail != Detail::Readers) {
+            assert!(!report.names_any(&logins), "they keep nothing, but {report}");
+        }
         kept
     }
 
@@ -131,14 +143,15 @@ impl Office<'_> {
     async fn try_enabled(&mut self, reports: &[Report]) {
         self.set_disabled(false).await;
         let own = self.try_own().await;
-        self.set_disabled(true).await;
-        for report in reports.iter().filter(|it| it.detail != Detail::Readers && (own.reads || own.can_grant))
-        {
+        let reports = Vec::from_iter(reports.iter().filter(|it| it.detail != Detail::Readers).cloned());
+        for report in reports.iter().filter(|_| own.reads || own.can_grant) {
             assert!(report.names_any(&self.logins()), "once enabled, they have {own:?}, but {report}");
         }
+        self.try_unlisted(&reports).await;
+        self.set_disabled(true).await;
     }
 
-    /// Tries everything that they created, unless all of these reports list it.
+    /// Tries what they have created since the last all-clear, unless all of these reports list it.
     async fn try_unlisted(&self, reports: &[Report]) {
         for credential in &self.issued {
             if let Some(report) = reports.iter().find(|report| report.omits(credential)) {
