@@ -344,17 +344,11 @@ impl Acl {
         granted(self).unwrap_or_default().union(self.lasting().and_then(granted).unwrap_or_default())
     }
 
-    /// Returns the rule that applies to `path`, with the rule's own path.
+    /// Returns the rule that applies to `path`, with the rule's own path. It is never one of the ceiling, because some
+    /// access depends on how the rule is spelled.
     pub(super) fn matched_rule(&self, path: &str) -> Option<MatchedRule> {
         let path = canonical(path);
-        let alias = path.strip_suffix('/');
-        let granted = self.best_match(&path, alias);
-        if let Some(ceiling) = &self.ceiling
-            && self.granted(&path, alias).as_ref() != granted
-        {
-            return ceiling.matched_rule(&path);
-        }
-        let granted = granted?;
+        let granted = self.best_match(&path, path.strip_suffix('/'))?;
         let path =
             [self].into_iter().chain(self.policies_only.as_deref()).find_map(|acl| acl.path_of(granted));
         Some(MatchedRule {

@@ -64,7 +64,7 @@ impl Acl {
     pub fn rules_for(&self, attempt: &Attempt) -> Vec<MatchedRule> {
         let mut found = Vec::new();
         for path in attempt.paths() {
-            found.extend(self.matched_rule(&path).filter(|rule| !found.contains(rule)));
+            found.extend(self.deciding_rule(&path).filter(|rule| !found.contains(rule)));
         }
         found
     }

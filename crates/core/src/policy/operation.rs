@@ -152,7 +152,7 @@ impl Acl {
             with_joined(&parts(folder), |path| self.permits(path, needed))
         };
         let has = |folder, needed: Capability| has_all(folder, needed.into());
-        let rule = |folder: Folder| with_joined(&parts(folder), |path| self.rule(path));
+        let rule = |folder: Folder| with_joined(&parts(folder), |path| self.restricting_rule(path));
         let denied = |folder| rule(folder).is_some_and(|granted| !granted.allows_any());
         let may = |other| self.allows_versioned(mount, other, name);
         match operation {

@@ -2,13 +2,26 @@
 
 use std::sync::{Arc, OnceLock};
 
-use super::{Acl, DENIED, Granted};
+use super::{Acl, CapabilitySet, DENIED, Granted, MatchedRule, canonical};
 
 impl Acl {
     /// Returns an ACL that allows only what both allow. `ceiling` must be this ACL with further policies.
     #[must_use]
     pub fn limited_by(&self, ceiling: Arc<Acl>) -> Acl {
         Acl { ceiling: Some(ceiling), is_admin: OnceLock::new(), ..self.clone() }
+    }
+
+    /// Like [`Acl::rule`], for a check that passes if no rule matches. The result must not grant anything.
+    pub(in crate::policy) fn restricting_rule(&self, path: &str) -> Option<CapabilitySet> {
+        self.rule(path).or_else(|| self.ceiling.as_ref()?.rule(path))
+    }
+
+    /// Like [`Acl::matched_rule`], for explanations. Returns the ceiling's rule if that withholds something.
+    pub(in crate::policy) fn deciding_rule(&self, path: &str) -> Option<MatchedRule> {
+        let path = canonical(path);
+        let alias = path.strip_suffix('/');
+        let is_limited = self.granted(&path, alias).as_ref() != self.best_match(&path, alias);
+        self.ceiling.as_deref().filter(|_| is_limited).unwrap_or(self).matched_rule(&path)
     }
 
     /// Like [`Acl::best_match`], without what the ceiling withholds.
@@ -39,7 +52,22 @@ impl Acl {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::policy::{Capability, Policy};
+    use crate::mount::Mount;
+    use crate::name::SecretName;
+    use crate::policy::{Capability, Operation, Policy};
+
+    #[test]
+    fn a_rule_that_prevented_a_rotation_still_does() {
+        let own = Policy::parse(r#"path "secret/rotate/db" { capabilities = ["update"] }"#).unwrap();
+        for (capabilities, may_rotate) in [(r#"["read"]"#, false), (r#"["read", "update"]"#, true)] {
+            let data = format!(r#"path "secret/data/db" {{ capabilities = {capabilities} }}"#);
+            let former = Arc::new(Acl::compile(&[], &[&own, &Policy::parse(&data).unwrap()]));
+            let limited = Acl::compile(&[], &[&own]).limited_by(Arc::clone(&former));
+            let name = SecretName::parse("db").unwrap();
+            let rotates = |acl: &Acl| acl.allows_in(&Mount::default(), Operation::Rotate, &name);
+            assert_eq!((rotates(&former), rotates(&limited)), (may_rotate, may_rotate), "{capabilities}");
+        }
+    }
 
     #[test]
     fn keeps_the_restrictions_of_a_policy_and_none_of_its_grants() {
@@ -59,6 +87,8 @@ mod tests {
         assert_eq!(limited.capabilities("shop/cards"), ["deny"]);
         assert_eq!(limited.capabilities("shop/ada/key"), ["deny"]);
         assert_eq!(limited.capabilities("shop/orders"), ["read"]);
+        assert!(former.names_last_segment("shop/orders") && !limited.names_last_segment("shop/orders"));
+        assert_eq!(limited.deciding_rule("shop/orders").unwrap().path.unwrap(), "shop/orders");
         assert_eq!(limited.capabilities("shop/db"), ["read", "update"]);
         assert!(!limited.permits("shop/flags", Capability::Update) && !limited.exceeds(&former));
         assert!(Arc::clone(&limited).for_request("shop/flags", |_| false).is_err());
