@@ -8,6 +8,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail, ensure};
 use clap::Args;
+use hyperion_vault_api::audit::AuditStatus;
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::time::{parse_rfc3339, rfc3339};
 use hyperion_vault_audit_format::chain::check;
@@ -141,16 +142,10 @@ async fn differences(client: &Client, export: &VerifiedExport) -> anyhow::Result
             found.push(format!("the records of node {id} are not those of its log"));
         }
     }
-    let mut status = client.audit_status().await.map_err(with_hint)?;
-    let is_absent = |id: u64| export.nodes.iter().all(|node| node.id != id);
-    for node in status.nodes.drain(..).filter(|node| is_absent(node.node_id)) {
-        let start = node.since.as_deref().and_then(|since| parse_rfc3339(since).ok());
-        if start.is_some_and(|start| start < export.until) {
-            found.push(format!("the records of node {} are missing", node.node_id));
-        }
-    }
-    // What is left are silent nodes and logs that the cluster no longer has. A rebuilt file would not mention them.
-    if let Some(gap) = gaps_since(&status, export.since).first() {
+    let status = client.audit_status().await.map_err(with_hint)?;
+    let (absent, gap) = omissions(status, export);
+    found.extend(absent);
+    if let Some(gap) = gap {
         ensure!(
             !found.is_empty() || !export.missing.is_empty(),
             "cannot confirm that the export is complete: {gap}"
@@ -159,9 +154,22 @@ async fn differences(client: &Client, export: &VerifiedExport) -> anyhow::Result
     Ok(found)
 }
 
+/// A rebuilt file would not mention what it lacks. Returns the nodes that it is known to lack, and a reason why it may
+/// lack more.
+fn omissions(mut status: AuditStatus, export: &VerifiedExport) -> (Vec<String>, Option<String>) {
+    status.nodes.retain(|node| export.nodes.iter().all(|exported| exported.id != node.node_id));
+    let absent = status.nodes.iter().filter_map(|node| {
+        let start = parse_rfc3339(node.since.as_deref()?).ok()?;
+        (start < export.until).then(|| format!("the records of node {} are missing", node.node_id))
+    });
+    (absent.collect(), gaps_since(&status, export.since).into_iter().next())
+}
+
 #[cfg(test)]
 mod tests {
     use clap::Parser;
+    use hyperion_vault_api::audit::NodeAuditStatus;
+    use hyperion_vault_core::time::Timestamp;
 
     use super::*;
 
@@ -169,6 +177,35 @@ mod tests {
     struct Line {
         #[command(flatten)]
         args: VerifyExportArgs,
+    }
+
+    #[test]
+    fn a_node_may_be_absent_only_if_its_whole_log_is_newer() {
+        let at = Timestamp::from_unix_ms;
+        let export = VerifiedExport {
+            since: at(10_000),
+            until: at(20_000),
+            nodes: Vec::new(),
+            missing: Vec::new(),
+            sha256: String::new(),
+        };
+        for (first_seq, since, expected) in
+            [(1, 15_000, (1, false)), (1, 30_000, (0, false)), (7, 30_000, (0, true))]
+        {
+            let node = NodeAuditStatus {
+                node_id: 2,
+                first_seq,
+                since: Some(rfc3339(at(since))),
+                bytes: 0,
+                expected_days: None,
+                retention_days: None,
+                archives: Vec::new(),
+            };
+            let status =
+                AuditStatus { nodes: vec![node], unknown: Vec::new(), lost: Vec::new(), restored_at: None };
+            let (absent, gap) = omissions(status, &export);
+            assert_eq!((absent.len(), gap.is_some()), expected, "from record {first_seq} at {since}");
+        }
     }
 
     #[test]
