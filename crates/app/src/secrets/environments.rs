@@ -29,12 +29,22 @@ pub fn project_row(view: &View, name: &SecretName) -> Result<Option<StoredSettin
     Ok(None)
 }
 
+pub fn can_be_undeleted(view: &View, name: &SecretName) -> Result<bool, AppError> {
+    Ok(!secrets::deleted_by_name(&**view, name, None, 1)?.is_empty())
+}
+
 /// `name` has been deleted or moved away.
 pub(super) fn warn_of_removal(view: &View, name: &SecretName) {
     let Some(project) = project_of(view, name) else { return };
     let Some(environment) = project.environment_at(name) else { return };
     let Ok(path) = project.path_of(&environment.name) else { return };
-    if has_variables(view, environment, &path) || (environment.previews.is_some() && path != *name) {
+    if secrets::exists(&**view, &path).unwrap_or(true) || (environment.previews.is_some() && path != *name) {
+        return;
+    }
+    if has_folder_variables(view, environment, &path) {
+        if path == *name {
+            request::notify(change_to_folder(view, &path));
+        }
         return;
     }
     if project.is_layer(environment) {
@@ -83,12 +93,24 @@ fn project_of(view: &View, name: &SecretName) -> Option<Project> {
 }
 
 /// Previews don't count, because they only add to the variables of the map.
-fn has_variables(view: &View, environment: &Environment, path: &SecretName) -> bool {
+fn has_folder_variables(view: &View, environment: &Environment, path: &SecretName) -> bool {
     let scope = secrets::Scope { mount: path.mount(), prefix: &format!("{path}/") };
-    secrets::exists(&**view, path).unwrap_or(true)
-        || (environment.is_folder
-            && environment.previews.is_none()
-            && !secrets::page(&**view, scope, None, 1).is_ok_and(|page| page.is_empty()))
+    environment.is_folder
+        && environment.previews.is_none()
+        && !secrets::page(&**view, scope, None, 1).is_ok_and(|page| page.is_empty())
+}
+
+/// The record does not say that an environment had a map as well as its folder, so nothing can warn later.
+fn change_to_folder(view: &View, path: &SecretName) -> String {
+    let programs = format!("programs that use or inherit the environment {path}");
+    let other_values = format!("get the values of the folder {path}/ instead of those of its map");
+    match can_be_undeleted(view, path) {
+        Ok(true) => format!(
+            "{programs} will fail to start until the deleted map is back. Once it is purged, they {other_values}; to \
+             switch now, use `secret undelete` and then `secret delete --forever`"
+        ),
+        Ok(false) | Err(_) => format!("{programs} now {other_values}"),
+    }
 }
 
 fn dependents(environment: &Environment) -> String {

@@ -3,7 +3,7 @@
 use hyperion_vault_app::access::layers::reach;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
-use hyperion_vault_app::secrets::environments::project_row;
+use hyperion_vault_app::secrets::environments::{can_be_undeleted, project_row};
 use hyperion_vault_core::auth::ClusterSetting;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Operation, SecretPermit};
@@ -75,10 +75,6 @@ impl Projects {
         };
         environment.layers().iter().map(summarize).collect()
     }
-}
-
-fn can_be_undeleted(view: &View, name: &SecretName) -> Result<bool, AppError> {
-    Ok(!secrets::deleted_by_name(&**view, name, None, 1)?.is_empty())
 }
 
 /// A client that finds no map reads the folder of that name, and must learn that its secrets are not the environment.
