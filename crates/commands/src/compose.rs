@@ -10,6 +10,7 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 use crate::collection::ReadError;
+use crate::failure::UsageError;
 use crate::output::{self, line};
 use crate::project::{Project, Setting, parse_selection};
 use crate::remote::{MountRemote, block_on};
@@ -56,10 +57,10 @@ enum ComposeCommand {
   hyperion-vault compose up --from app/staging secrets | wc -l")]
 struct UpArgs {
     /// Folder or map to provide, without layers or expansion (repeatable)
-    #[arg(long, value_name = "FOLDER|MAP", required_unless_present = "in_project", conflicts_with_all = ["in_project", "environment"])]
+    #[arg(long, value_name = "FOLDER|MAP")]
     from: Vec<String>,
     /// Name or full path of a project
-    #[arg(long = "in", value_name = "PROJECT", requires = "environment")]
+    #[arg(long = "in", value_name = "PROJECT")]
     in_project: Option<String>,
     /// Environment of the project, such as prod
     #[arg(short, long, value_name = "NAME", value_parser = parse_selection)]
@@ -103,11 +104,17 @@ pub fn run(args: &ComposeArgs) -> anyhow::Result<ExitCode> {
     }
 }
 
+/// Checks the combination of options itself, because Compose would show only the exit code of the parser's error.
 fn select(remote: &MountRemote, args: &UpArgs) -> anyhow::Result<(Sources, MountRemote)> {
-    let Some(name) = &args.in_project else { return Ok((Sources::plain(&args.from), remote.clone())) };
-    let mut project = Project::named(name, remote)?;
-    project.choose(args.environment.as_deref())?;
-    Ok((Sources::of_project(&project)?, project.apply_to(remote)?))
+    match (args.from.as_slice(), &args.in_project, &args.environment) {
+        ([_, ..], None, None) => Ok((Sources::plain(&args.from), remote.clone())),
+        ([], Some(name), Some(environment)) => {
+            let mut project = Project::named(name, remote)?;
+            project.choose(Some(environment))?;
+            Ok((Sources::of_project(&project)?, project.apply_to(remote)?))
+        }
+        _ => bail!(UsageError("give either the options `in` and `environment`, or `from`".to_owned())),
+    }
 }
 
 fn messages(remote: &MountRemote, args: &UpArgs) -> anyhow::Result<Zeroizing<String>> {

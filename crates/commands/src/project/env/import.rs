@@ -72,7 +72,13 @@ pub(super) async fn run(
     let exported = Exported::read(client, project, &stored.entries, &layers).await;
     let (after, variables) = plan(&file, &stored.entries, &layers, &exported, args.merge, expands)?;
     check_limits(&map, &material_of(&after)?)?;
-    if let Some((outer, name)) = outer.zip(first_from_outer_run(&stored.entries, &after)) {
+    // One merged line can equal the outer environment's by chance.
+    let is_export = (!args.merge || file.iter().len() > 1)
+        && file.iter().all(|(key, entry)| set_in_process(key, entry).is_some());
+    if let Some(outer) = outer
+        && let Some(name) =
+            first_from_outer_run(client, (project, outer), (&stored.entries, &after), is_export).await
+    {
         let message = format!(
             "this would store {outer}'s {name} in {map}, because the outer `run` selected {outer}; pass -e NAME to say \
              which one to change"
@@ -102,16 +108,35 @@ pub(super) async fn run(
     })
 }
 
-/// Returns a changed variable whose new value this process also has in its environment. Inside a `run`, that is a sign
-/// of `env export | env import`, which reads one environment and would write another. Values such as `true` don't count.
-fn first_from_outer_run(stored: &Entries, after: &Entries) -> Option<String> {
-    after.iter().find_map(|(key, entry)| {
-        let text = entry.text();
-        let name = Variables::default().for_key(key).ok()?;
-        let is_changed = stored.get(key).is_none_or(|old| old.text() != text);
-        let is_distinctive = maskable_parts(text.as_bytes()).next().is_some();
-        (is_changed && is_distinctive && variable(&name)? == text).then_some(name)
-    })
+/// Returns a changed variable whose new value comes from the `outer` run. That is a sign of `env export | env import`,
+/// which reads one environment and would write another. Values such as `true` count only if the file `is_export`.
+async fn first_from_outer_run(
+    client: &Client,
+    (project, outer): (&Project, &str),
+    (stored, after): (&Entries, &Entries),
+    is_export: bool,
+) -> Option<String> {
+    let suspects = Vec::from_iter(after.iter().filter_map(|(key, entry)| {
+        let is_changed = stored.get(key).is_none_or(|old| old.text() != entry.text());
+        let counts = is_export || maskable_parts(entry.text().as_bytes()).next().is_some();
+        Some((set_in_process(key, entry).filter(|_| is_changed && counts)?, entry))
+    }));
+    if suspects.is_empty() {
+        return None;
+    }
+    // The script may have set the variable itself. If the outer environment cannot be read, that stays unknown.
+    let exported =
+        Exported::of(client, &Project { environment: Some(outer.to_owned()), ..project.clone() }).await;
+    let mut suspects = suspects.into_iter();
+    let found =
+        suspects.find(|(name, entry)| exported.0.is_empty() || exported.source_of(name, entry).is_some());
+    found.map(|(name, _)| name)
+}
+
+/// Returns the variable for `key` if this process has it with the same value.
+fn set_in_process(key: &str, entry: &Entry) -> Option<String> {
+    let name = Variables::default().for_key(key).ok()?;
+    (variable(&name)? == entry.text()).then_some(name)
 }
 
 /// What `env export` prints, by variable, if that can differ from the stored values.
@@ -131,6 +156,10 @@ impl Exported {
         if project.env.is_empty() && !entries.any(|(_, entry)| has_reference(entry)) {
             return Exported::default();
         }
+        Exported::of(client, project).await
+    }
+
+    async fn of(client: &Client, project: &Project) -> Self {
         let exportable = Project { files: Vec::new(), leases: Vec::new(), ..project.clone() };
         let Ok(sources) = Sources::shared(&exportable) else { return Exported::default() };
         let snapshot = sources.read(client.clone(), Naming::Variables).await.ok();

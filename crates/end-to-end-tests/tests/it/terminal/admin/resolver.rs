@@ -130,6 +130,11 @@ fn every_consumer_follows_the_record_of_every_source() {
     let provided = admin.expect("compose up --from shop/prod secrets", 0, warning);
     assert!(provided.contains("KEY=prod") && !provided.contains("HOST="), "{provided}");
     admin.ok("compose down --in=shop --environment=prod secrets");
+    // Compose shows only what is printed in its protocol.
+    for options in ["--in=shop", "--environment=prod", "--from=shop/prod --environment=prod"] {
+        let printed = admin.expect(&format!("compose up {options} secrets"), 2, "give either");
+        assert!(printed.contains(r#""type":"error""#), "{printed}");
+    }
     let beside = admin.ok("run --all shop/prod --env OTHER=wiki/prod#GOT -- printenv GOT OTHER");
     assert_eq!(beside, format!("base+prod\n{TEMPLATE}\n"));
     assert!(admin.ok("env export --in shop -e prod --stored").contains(TEMPLATE));
@@ -163,7 +168,7 @@ fn no_folder_replaces_a_map() {
     put(&admin, "shop/base/stray", "GOT=stray");
     put(&admin, "shop/prod/stray", "GOT=stray");
     let start = "run --in shop -e prod -- printenv GOT";
-    admin.ok("secret delete shop/both --yes");
+    admin.expect("secret delete shop/both --yes", 0, "Once it is purged, they get the values of the folder");
     admin.expect(start, 3, "its layer shop/both is missing");
     admin.ok("secret undelete shop/both");
     for map in ["base", "prod"] {
@@ -172,6 +177,12 @@ fn no_folder_replaces_a_map() {
         admin.ok(&format!("secret undelete shop/{map}"));
     }
     assert_eq!(admin.ok(start), "prod\n");
+
+    // An environment that was adopted with both does fall back to its folder.
+    let notice = "now get the values of the folder shop/both/";
+    admin.expect("secret mv shop/both elsewhere", 0, notice);
+    admin.ok("secret mv elsewhere shop/both");
+    admin.expect("secret delete shop/both --forever --yes", 0, notice);
 }
 
 #[tokio::test]
@@ -265,8 +276,10 @@ fn a_command_inside_run_keeps_the_environment() {
     // Regression: the import stored production's values in the default environment.
     let round_trip = "export VAULT_TOKEN=$OWN_TOKEN; \"$0\" env export | \"$0\" env import - --yes";
     expect_code(&nested("run -e prod", round_trip), 2, "would store prod's WHO in shop/dev");
+    put(&admin, "shop/short", "PIN=4711");
+    expect_code(&nested("run -e short", round_trip), 2, "would store short's PIN in shop/dev");
     // Any other import still changes the default environment, as it did before `run` set the variable.
-    let seed = "export VAULT_TOKEN=$OWN_TOKEN; echo SEED=its-own-value | \"$0\" env import - --merge --yes";
+    let seed = "export VAULT_TOKEN=$OWN_TOKEN SEED=its-own-value; echo SEED=$SEED | \"$0\" env import - --merge --yes";
     let seeded = nested("run -e prod", seed);
     expect_code(&seeded, 0, "does not apply to changes");
     assert!(String::from_utf8_lossy(&seeded.stdout).contains("updated shop/dev"), "{seeded:?}");
