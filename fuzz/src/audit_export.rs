@@ -1,8 +1,7 @@
 //! The file that `audit export` writes and `audit verify` reads.
 
-use hyperion_vault_api::audit_export::{EXPORT_FORMAT, ExportLine};
 use hyperion_vault_audit::{Hash, Record, seal};
-use hyperion_vault_audit_format::export::{FileKind, file_kind, verify_export};
+use hyperion_vault_audit_format::export::{EXPORT_FORMAT, ExportLine, FileKind, file_kind, verify_export};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 

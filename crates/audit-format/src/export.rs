@@ -3,17 +3,19 @@
 //! Its hashes have no key, so someone could rebuild all of them after a change. Only a checksum that was kept
 //! elsewhere, or the nodes' own logs, can reveal that.
 
+mod line;
 mod saved_text;
 
 use std::io::{self, Read};
 
-use hyperion_vault_api::audit_export::{EXPORT_FORMAT, EXPORT_LINE_START, ExportLine};
 use hyperion_vault_api::time::{parse_rfc3339, rfc3339};
 use hyperion_vault_core::time::Timestamp;
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 use thiserror::Error;
 
+use self::line::EXPORT_LINE_START;
+pub use self::line::{EXPORT_FORMAT, ExportLine};
 use self::saved_text::SavedLines;
 use crate::chain::{Hash, Head, LineError, check};
 

@@ -1,9 +1,8 @@
-//! Supplies this node's part of an export. [`hyperion_vault_api::audit_export`] describes the file.
+//! Supplies this node's part of an export. [`hyperion_vault_audit_format::export`] verifies the file.
 
 use std::io::{self, BufReader, Seek, SeekFrom};
 use std::path::Path;
 
-use hyperion_vault_api::audit_export::AuditLines;
 use hyperion_vault_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +24,14 @@ pub struct Enclosure {
     pub last: u64,
     /// The end of the period in Unix milliseconds, which is no later than the newest record.
     pub until_ms: u64,
+}
+
+/// Consecutive lines of the log, with their hashes. Nodes exchange it as JSON.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct LinePage {
+    pub lines: Vec<String>,
+    /// The first record of the next page, if there is one.
+    pub next: Option<u64>,
 }
 
 impl AuditLog {
@@ -65,7 +72,7 @@ impl AuditLog {
     }
 
     /// Returns the first page of the intact lines from record `first` through `last`.
-    pub async fn lines(&self, first: u64, last: u64) -> io::Result<AuditLines> {
+    pub async fn lines(&self, first: u64, last: u64) -> io::Result<LinePage> {
         // Later records may still be rolled back.
         let last = last.min(self.head().seq);
         let path = self.path().to_owned();
@@ -73,10 +80,10 @@ impl AuditLog {
     }
 }
 
-fn read_lines(active: &Path, mut next: u64, last: u64) -> io::Result<AuditLines> {
+fn read_lines(active: &Path, mut next: u64, last: u64) -> io::Result<LinePage> {
     let Files { segments, newest } = Files::of(active)?;
     let skipped = segments.iter().rposition(|segment| segment.first_seq <= next).unwrap_or(0);
-    let mut page = AuditLines::default();
+    let mut page = LinePage::default();
     let mut bytes = 0;
     for file in segments.iter().skip(skipped).map(|segment| open(&segment.path)).chain([Ok(newest)]) {
         let Some(mut file) = file? else { continue };

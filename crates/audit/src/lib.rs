@@ -80,7 +80,7 @@ pub use context::{AuditContext, Completion};
 pub use devices::DeviceFault;
 pub use digest::{Backlog, Digest, DigestEntry};
 pub use error::{AuditError, AuditOpenError, LineError, Step};
-pub use export::Enclosure;
+pub use export::{Enclosure, LinePage};
 pub use log::{Appended, AuditLog, AuditStats};
 pub use query::{PAGE_RECORDS_DEFAULT, PAGE_RECORDS_MAX, Page, Query, query};
 pub use reach::{ArchiveState, Reach};

@@ -5,7 +5,7 @@ use hyperion_vault_api::audit::{
     AuditArchiveStatus, AuditHead, AuditHeads, AuditMatches, AuditPage, AuditStatus, AuditTrailHeads,
     LostAuditLog, NodeAuditHeads, NodeAuditStatus,
 };
-use hyperion_vault_api::audit_export::AuditRange;
+use hyperion_vault_api::audit_export::{AuditLines, AuditRange};
 use hyperion_vault_api::time::{parse_rfc3339, rfc3339};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::people::People;
@@ -80,7 +80,8 @@ pub(crate) async fn lines(trails: &AuditTrails, call: &mut Call) -> HandlerResul
     let node = parse_seq("node", node.as_deref())?;
     let first = parse_seq("first", first.as_deref())?.unwrap_or(1);
     let last = parse_seq("last", last.as_deref())?.unwrap_or(u64::MAX);
-    Ok(respond::json(StatusCode::OK, &trails.lines(permit, node, first, last).await?))
+    let page = trails.lines(permit, node, first, last).await?;
+    Ok(respond::json(StatusCode::OK, &AuditLines::new(page.lines, page.next)))
 }
 
 pub(crate) async fn status(

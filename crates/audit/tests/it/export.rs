@@ -1,9 +1,10 @@
 //! An export has every record of its period, and verification notices whatever is taken from it.
 
-use hyperion_vault_api::audit_export::{EXPORT_FORMAT, ExportLine};
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_audit::AuditLog;
-use hyperion_vault_audit_format::export::{ExportFault, FileKind, file_kind, verify_export};
+use hyperion_vault_audit_format::export::{
+    EXPORT_FORMAT, ExportFault, ExportLine, FileKind, file_kind, verify_export,
+};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::sha256;
 use hyperion_vault_fixtures::clock::{MockClock, START_MS};

@@ -1,6 +1,7 @@
 //! The form in which `run` caches a read: its plan and its secrets, before overrides and expansion.
 
 use anyhow::Context;
+use hyperion_vault_engine::secret_json;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -32,7 +33,7 @@ impl Snapshot {
             named: outline(&self.secrets.named)?,
             layers: outline(&self.secrets.collections)?,
         };
-        parts.insert(0, Zeroizing::new(serde_json::to_vec(&index)?));
+        parts.insert(0, secret_json::to_vec(&index)?);
         Ok(parts)
     }
 }

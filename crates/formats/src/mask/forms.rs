@@ -115,7 +115,10 @@ fn urls(value: &[u8]) -> Vec<Form> {
 /// The value inside a JSON string as JavaScript, Python, PHP and Go write it, and in the trace of a shell.
 fn quoted(value: &[u8]) -> Vec<Form> {
     let Ok(text) = std::str::from_utf8(value) else { return Vec::new() };
-    let string = Zeroizing::new(serde_json::to_string(text).unwrap_or_default());
+    // With room for the longest escapes, the buffer never moves.
+    let mut buffer = Form::new(Vec::with_capacity(text.len() * r"\u0000".len() + r#""""#.len()));
+    let Ok(()) = serde_json::to_writer(&mut *buffer, text) else { return Vec::new() };
+    let string = std::str::from_utf8(&buffer).unwrap_or_default();
     let json = string.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or_default();
     let ascii = with_unicode_escapes(json, |character| !character.is_ascii());
     let html = with_unicode_escapes(json, |character| "<>&\u{2028}\u{2029}".contains(character));

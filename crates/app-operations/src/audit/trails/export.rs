@@ -3,9 +3,8 @@
 use std::io;
 use std::sync::Arc;
 
-use hyperion_vault_api::audit_export::AuditLines;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_audit::{Action, AuditContext, Completion, Enclosure, Outcome};
+use hyperion_vault_audit::{Action, AuditContext, Completion, Enclosure, LinePage, Outcome};
 use hyperion_vault_core::policy::ReviewPermit;
 use hyperion_vault_core::time::Timestamp;
 use serde::de::DeserializeOwned;
@@ -53,7 +52,7 @@ impl AuditTrails {
         node: Option<u64>,
         first: u64,
         last: u64,
-    ) -> Result<AuditLines, AppError> {
+    ) -> Result<LinePage, AppError> {
         match node.filter(|node| *node != self.node_id) {
             Some(peer) => self.ask_member(peer, PeerRequest::AuditLines { first, last }).await,
             None => self.local.0.lines(first, last).await.map_err(unreadable),
