@@ -127,7 +127,10 @@ impl Kept {
             let mut lines = loss.describe(client, found);
             if found.kept.is_empty() && !found.partial {
                 let name = if loss.name.is_empty() { "them" } else { &loss.name };
-                lines.push(printable(&format!("no grant, group or login gives {name} this access")));
+                // That question can come before the removal, so its answer leaves out the ownership itself.
+                let is_ownership = matches!(&loss.lost, Lost::Project { left, .. } if left.is_empty());
+                let scope = if is_ownership { ", unless they are one of the project's owners" } else { "" };
+                lines.push(printable(&format!("no grant, group or login gives {name} this access{scope}")));
             }
             lines.join("\n")
         })
