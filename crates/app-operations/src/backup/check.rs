@@ -80,7 +80,8 @@ pub(super) async fn check(
     })?;
     let readability = backups.test_keys(&file, &verified.header, request).await?;
     let retention = Retention { taken_at: verified.header.time, now, period: backups.retention };
-    let environments = BackedUp::open(names, projects, &keys, verified.header.time);
+    let prefix = request.prefix.clone().unwrap_or_default();
+    let environments = BackedUp::open(prefix, names, projects, &keys, verified.header.time);
     Ok(CheckedBackup {
         file,
         verified,

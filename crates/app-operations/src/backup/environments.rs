@@ -1,4 +1,5 @@
-//! Keeps a prefix restore from giving the values of one environment to the readers of another.
+//! Keeps a prefix restore from giving the values of one environment to the readers of another, and from deleting an
+//! environment that was renamed.
 //!
 //! Such a restore puts secrets under their names in the backup, and leaves projects and roles as they are. A name may since
 //! have passed to another environment, so the IDs on both sides are compared.
@@ -25,6 +26,7 @@ pub(super) fn project_row(record: &ContentRecord) -> Option<StoredSetting> {
 /// The secrets that a prefix selects, and the projects in their backup. It is empty for a full restore.
 #[derive(Clone)]
 pub(super) struct BackedUp {
+    prefix: String,
     names: Vec<SecretName>,
     projects: Vec<Project>,
     taken_at: Timestamp,
@@ -32,6 +34,7 @@ pub(super) struct BackedUp {
 
 impl BackedUp {
     pub(super) fn open(
+        prefix: String,
         names: Vec<SecretName>,
         rows: Vec<StoredSetting>,
         keys: &KeySet,
@@ -42,7 +45,7 @@ impl BackedUp {
             let ClusterSetting::Project(project) = row.setting else { return None };
             Some(*project)
         });
-        BackedUp { names, projects: projects.collect(), taken_at }
+        BackedUp { prefix, names, projects: projects.collect(), taken_at }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -50,7 +53,8 @@ impl BackedUp {
     }
 
     /// # Errors
-    /// [`AppError::Conflict`] if a secret would become part of another environment than its own.
+    /// [`AppError::Conflict`] if a secret would become part of another environment than its own, or if an environment
+    /// would lose its secrets because it has a new name.
     pub(super) fn check(&self, live: &[Project], is_own_cluster: bool) -> Result<(), AppError> {
         let mut last = None;
         for name in &self.names {
@@ -65,11 +69,43 @@ impl BackedUp {
                 return Err(AppError::Conflict(format!(
                     "the restore would give {name} to the readers of another environment, so nothing was changed: {cause}. \
                      Restore a prefix without it, or first use `env rename` or `project rename` to undo the renames or to \
-                     free the name"
+                     free the name. The restore deletes an environment whose new name is within the prefix"
                 )));
             }
         }
-        Ok(())
+        let mut environments =
+            live.iter().flat_map(|project| project.environments.iter().map(move |it| (project, it)));
+        environments.try_for_each(|(project, environment)| self.check_not_renamed(project, environment))
+    }
+
+    /// Its secrets would return under the former name, without its roles and layers, and today's would be gone for good.
+    fn check_not_renamed(&self, project: &Project, environment: &Environment) -> Result<(), AppError> {
+        let place = project.path_of(&environment.name);
+        if !place.is_ok_and(|place| place.as_qualified().starts_with(&self.prefix)) {
+            return Ok(());
+        }
+        let was_backed_up = |former: &String| {
+            let mut rests = self.names.iter().filter_map(|name| name.as_str().strip_prefix(former.as_str()));
+            rests.any(|rest| rest.is_empty() || rest.starts_with('/'))
+        };
+        match self.former_path(project, environment).filter(was_backed_up) {
+            None => Ok(()),
+            Some(former) => Err(AppError::Conflict(format!(
+                "the restore would delete {}, which was {former} when the backup was taken, so nothing was changed. \
+                 Restore a prefix without it, or give it its former name with `env rename` or `project rename`, restore, \
+                 and rename it again",
+                path_of(project, environment)
+            ))),
+        }
+    }
+
+    /// Returns the path that a live environment had when the backup was taken, unless it still has it.
+    fn former_path(&self, project: &Project, environment: &Environment) -> Option<String> {
+        let path = path_of(project, environment);
+        // A backup from before the adoption has no IDs.
+        let changes = changes_of(project.renames.as_deref().unwrap_or_default(), &path);
+        let before = changes.into_iter().rfind(|change| change.at > self.taken_at).map(|change| change.from);
+        find(&self.projects, project.id_of(environment)).or(before).filter(|former| *former != path)
     }
 
     fn conflict(
@@ -88,10 +124,7 @@ impl BackedUp {
         if let Some(moved) = original.and_then(|(project, original)| find(live, project.id_of(original))) {
             return Some(format!("the backup's {path} is now {moved}"));
         }
-        // A backup from before the adoption has no IDs.
-        let changes = changes_of(project.renames.as_deref().unwrap_or_default(), &path);
-        let before = changes.into_iter().rfind(|change| change.at > self.taken_at).map(|change| change.from);
-        if let Some(former) = find(&self.projects, id).or(before).filter(|former| *former != path) {
+        if let Some(former) = self.former_path(project, environment) {
             return Some(format!("today's {path} was {former} when the backup was taken"));
         }
         // Another cluster's project of the same name is what an admin restores on purpose.
