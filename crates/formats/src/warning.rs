@@ -31,6 +31,17 @@ pub enum Warning {
 }
 
 impl Warning {
+    /// Like [`Warning::as_str`], for a value whose references may be expanded.
+    #[must_use]
+    pub fn describe(self, expands: bool) -> &'static str {
+        match self == Warning::Variable && expands {
+            true => {
+                "has a variable: `run` replaces ${NAME}, even in single quotes, leaves $NAME and refuses ${NAME:-default}"
+            }
+            false => self.as_str(),
+        }
+    }
+
     /// Returns a human-readable description.
     #[must_use]
     pub fn as_str(self) -> &'static str {

@@ -122,7 +122,7 @@ impl Plan {
         let mut wanted = Entries::default();
         selected.values().try_for_each(|found| wanted.insert_copy(found.key, found.entry))?;
         let (after, mut rows) =
-            import::plan(&wanted, &stored.entries, &inherited, &Exported::default(), true)?;
+            import::plan(&wanted, &stored.entries, &inherited, &Exported::default(), true, false)?;
         check_limits(&to, &material_of(&after)?)?;
 
         let mut copied = Entries::default();

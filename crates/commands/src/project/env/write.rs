@@ -145,6 +145,21 @@ pub(super) async fn read_stored(client: &Client, map: &str) -> anyhow::Result<St
     }))
 }
 
+/// Also returns whether the project file or the project's record expands references.
+pub(super) async fn read_with_expansion(
+    client: &Client,
+    project: &Project,
+    map: &str,
+) -> anyhow::Result<(Stored, bool)> {
+    let expands = Arc::new(AtomicBool::new(project.expands()));
+    let flag = Arc::clone(&expands);
+    let asking = client.clone().on_environment(move |found| {
+        flag.fetch_or(found.is_ok_and(|record| record.expand), Ordering::Relaxed);
+    });
+    let stored = read_stored(&asking, map).await?;
+    Ok((stored, expands.load(Ordering::Relaxed)))
+}
+
 pub(super) async fn set(client: &Client, project: &Project, args: &SetArgs) -> anyhow::Result<()> {
     let Variable { name, personal, options } = &args.variable;
     check_name(name)?;
@@ -162,12 +177,7 @@ pub(super) async fn set(client: &Client, project: &Project, args: &SetArgs) -> a
         entries.insert(name, Zeroizing::new(value.to_owned()))?;
         return save_personal(project, &args.variable, entries, ["set", "set"]);
     }
-    let expands = Arc::new(AtomicBool::new(project.expands()));
-    let flag = Arc::clone(&expands);
-    let asking = client.clone().on_environment(move |found| {
-        flag.fetch_or(found.is_ok_and(|record| record.expand), Ordering::Relaxed);
-    });
-    let stored = read_stored(&asking, &map).await?;
+    let (stored, expands) = read_with_expansion(client, project, &map).await?;
     let mut patch = Entries::default();
     patch.insert(key_of(&stored.entries, name).unwrap_or(name), Zeroizing::new(value.to_owned()))?;
     let mut outcome = Outcome { warnings: precedence_warnings(project, name)?, ..options.outcome(&map) };
@@ -175,7 +185,7 @@ pub(super) async fn set(client: &Client, project: &Project, args: &SetArgs) -> a
         let patch = SecretText::new(write(&patch, OutputFormat::Json)?.text);
         outcome.version = Some(patch_map(client, &map, &patch).await.map_err(with_hint)?.version);
     }
-    if expands.load(Ordering::Relaxed) && value.contains("${") {
+    if expands && value.contains("${") {
         let warning =
             "this project expands ${...}, and an invalid reference stops `run`; check with `env list`";
         outcome.warnings.push(warning.to_owned());

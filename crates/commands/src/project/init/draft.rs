@@ -84,7 +84,7 @@ impl Draft {
                 }
                 Outcome::Vault | Outcome::Personal => {
                     self.remarks.extend(entry.warnings().iter().filter_map(|it| hint(*it, expands)));
-                    entry.warnings().iter().map(|it| reason(*it, expands).to_owned()).collect()
+                    entry.warnings().iter().map(|it| it.describe(expands).to_owned()).collect()
                 }
             };
             let line = entry.line().filter(|_| is_imported).map(|line| format!("line {line} "));
@@ -245,13 +245,6 @@ fn collect(definitions: &[Definition<'_>], outcome: Outcome) -> anyhow::Result<E
         entries.insert_copy(definition.key, definition.entry)?;
     }
     Ok(entries)
-}
-
-fn reason(warning: Warning, expands: bool) -> &'static str {
-    match warning == Warning::Variable && expands {
-        true => "`run` replaces ${NAME}, even in single quotes, leaves $NAME and refuses ${NAME:-default}",
-        false => warning.as_str(),
-    }
 }
 
 fn hint(warning: Warning, expands: bool) -> Option<String> {
