@@ -37,7 +37,9 @@ pub(crate) use self::environment::{parse_environment, parse_selection};
 pub(crate) use self::older_servers::{explain, lacks_projects};
 use self::personal::Personal;
 pub(crate) use self::scope::{IN_PROJECT, Levels, Scope};
-pub(crate) use self::selection::{ENVIRONMENT_VARIABLE, Purpose, nested_run_hint, variable_for};
+pub(crate) use self::selection::{
+    ENVIRONMENT_VARIABLE, Purpose, mixed_environments_warning, nested_run_hint, variable_for,
+};
 pub(crate) use self::settings::Setting;
 use crate::duration::parse_secs;
 use crate::failure::{UsageError, with_hint};
@@ -372,6 +374,8 @@ fn restriction_warning(map: &str, variable: &str, value: &str) -> Option<String>
 pub(crate) fn warn_if_replaced() {
     // An invalid file is reported by the commands that use it.
     let Ok(Some(Project { path, name, environment, .. })) = Project::find() else { return };
+    // `-e` with the file's default would override what the variable has selected.
+    let environment = environment.filter(|_| crate::input::variable(ENVIRONMENT_VARIABLE).is_none());
     let option = match name {
         Some(_) => format!("-e {}", environment.as_deref().unwrap_or("NAME")),
         None => format!("--project {}", path.display()),

@@ -82,6 +82,7 @@ pub struct Masker {
     is_secret: Vec<bool>,
     /// Whether the returned output ends in a mask, which an adjacent value shares.
     ends_in_mask: bool,
+    has_masked: bool,
 }
 
 impl Masker {
@@ -116,6 +117,12 @@ impl Masker {
         })
     }
 
+    /// Whether any of the returned output was replaced.
+    #[must_use]
+    pub fn has_masked(&self) -> bool {
+        self.has_masked
+    }
+
     /// Returns the withheld output. If it does turn out to begin a value, the rest of that value is still masked.
     pub fn release(&mut self) -> Vec<u8> {
         self.take(self.withheld.len())
@@ -130,6 +137,7 @@ impl Masker {
                 (true, true) => {}
             }
             self.ends_in_mask = is_secret;
+            self.has_masked |= is_secret;
         }
         shown
     }

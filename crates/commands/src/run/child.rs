@@ -12,7 +12,7 @@ use hyperion_vault_platform::process::{
 use tokio::process::Command;
 use tokio::time::sleep;
 
-use super::mask::{Mask, Relay, Relayed};
+use super::mask::{Mask, Relay};
 use super::{RunArgs, aws, report_from_background};
 use crate::failure::SpawnError;
 use crate::remote::CREDENTIAL_VARIABLES;
@@ -21,11 +21,15 @@ use crate::sources::{Value, has_leased_aws_keys};
 const WAIT_FAILED: &str = "failed to wait for the program";
 const LEFT_RUNNING: &str = "warning: the program left a process running whose output can no longer be masked, so its \
     next write will fail; redirect that output to a file, or use --no-mask";
+const CHANGED_DATA: &str = "warning: the project's mask setting replaced values in the program's output with ***; if a \
+    file or another program needs them, pass --no-mask";
 
 pub(super) struct Child {
     program: Program,
     /// Empty unless the output is masked.
     relays: Vec<Relay>,
+    /// A command line without `--mask` may have been written before the project began to mask.
+    expects_mask: bool,
 }
 
 impl Child {
@@ -46,12 +50,14 @@ impl Child {
         if has_leased_aws_keys(environment) {
             aws::prefer_leased_keys(&mut command, environment).await;
         }
-        let child = match mask {
-            None => Program::spawn(&mut command).map(|program| Child { program, relays: Vec::new() }),
+        let spawned = match mask {
+            None => Program::spawn(&mut command).map(|program| (program, Vec::new())),
             Some(mask) => Program::spawn_captured(command)
-                .and_then(|(program, outputs)| Ok(Child { program, relays: mask.relay(outputs)? })),
+                .and_then(|(program, outputs)| Ok((program, mask.relay(outputs)?))),
         };
-        child.map_err(SpawnError).with_context(|| name.to_string_lossy().into_owned())
+        let (program, relays) =
+            spawned.map_err(SpawnError).with_context(|| name.to_string_lossy().into_owned())?;
+        Ok(Child { program, relays, expects_mask: args.mask.is_explicit() })
     }
 
     /// Cancel-safe.
@@ -119,8 +125,11 @@ impl Child {
             number = signals.next_terminating() => return Ok(Some(number)),
         };
         self.program.release_terminal();
-        if results.iter().flatten().any(|relayed| *relayed == Relayed::Part) {
+        if results.iter().flatten().any(|relayed| relayed.is_partial) {
             report_from_background(LEFT_RUNNING);
+        }
+        if !self.expects_mask && results.iter().flatten().any(|relayed| relayed.has_changed_data) {
+            report_from_background(CHANGED_DATA);
         }
         // A reader such as `head` has all that it wants.
         let mut errors = results.into_iter().filter_map(Result::err);

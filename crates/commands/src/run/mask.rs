@@ -11,7 +11,7 @@ use hyperion_vault_platform::process::Captured;
 use parking_lot::Mutex;
 use zeroize::Zeroizing;
 
-pub(super) use self::relay::{Relay, Relayed};
+pub(super) use self::relay::Relay;
 use super::report_from_background;
 use crate::sources::{Value, unmasked_note};
 
@@ -33,6 +33,10 @@ pub(super) struct MaskArgs {
 }
 
 impl MaskArgs {
+    pub(super) fn is_explicit(&self) -> bool {
+        self.mask
+    }
+
     pub(super) fn is_on(&self, is_on_in_project: bool) -> bool {
         self.mask || (is_on_in_project && !self.no_mask)
     }

@@ -21,6 +21,7 @@ use super::mask::Mask;
 use super::poller::{Polled, Poller};
 use super::{OnRotate, RunArgs, first_read, report_from_background, variables};
 use crate::collection::ReadError;
+use crate::project::mixed_environments_warning;
 use crate::remote::MountRemote;
 use crate::sources::{Snapshot, Sources, Value};
 
@@ -88,6 +89,9 @@ impl<'a> Runner<'a> {
                 !Digests::of(&values).differences(&without_leases).is_disjoint(&sources.files);
         }
         let environment = variables::for_program(&values, &sources, files.directory(), &args.program)?;
+        if let Some(warning) = sources.environment.as_deref().and_then(mixed_environments_warning) {
+            report_from_background(&warning);
+        }
         let mut mask = args.mask.is_on(sources.mask).then(|| Mask::new(&values)).transpose()?;
         files.write(values.iter())?;
         Ok(Runner {

@@ -29,11 +29,11 @@ enum Event {
     ProgramEnded,
 }
 
-#[derive(PartialEq, Eq)]
-pub(in crate::run) enum Relayed {
-    All,
-    /// A process that the program left behind still has the stream open.
-    Part,
+pub(in crate::run) struct Relayed {
+    /// Whether a process that the program left behind still has the stream open.
+    pub(in crate::run) is_partial: bool,
+    /// Whether a value was replaced in standard output that a file or another program received.
+    pub(in crate::run) has_changed_data: bool,
 }
 
 pub(in crate::run) struct Relay {
@@ -92,6 +92,7 @@ fn write(events: &Receiver<Event>, destination: Stream, patterns: &SharedPattern
     let mut masker = Masker::default();
     let mut wait_left: Option<Duration> = None;
     let mut late_bytes = 0;
+    let mut is_partial = true;
     while wait_left != Some(Duration::ZERO) && late_bytes < LATE_BYTES_MAX {
         let timeout = wait_left.or_else(|| pause_of(&masker));
         let started = Instant::now();
@@ -110,11 +111,14 @@ fn write(events: &Receiver<Event>, destination: Stream, patterns: &SharedPattern
             Ok(Event::ProgramEnded) => wait_left = Some(LATE_WAIT_MAX),
             Err(RecvTimeoutError::Timeout) => show(masker.release())?,
             Ok(Event::Closed) | Err(RecvTimeoutError::Disconnected) => {
-                return show(masker.release()).map(|()| Relayed::All);
+                is_partial = false;
+                break;
             }
         }
     }
-    show(masker.release()).map(|()| Relayed::Part)
+    show(masker.release())?;
+    let is_data = matches!(destination, Stream::Output) && !is_terminal;
+    Ok(Relayed { is_partial, has_changed_data: is_data && masker.has_masked() })
 }
 
 /// Returns how long the program may be silent before withheld output is shown, or `None` to wait for more output.
