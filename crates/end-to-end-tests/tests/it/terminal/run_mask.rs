@@ -95,7 +95,10 @@ fn an_interactive_program_gets_a_terminal_of_its_own() {
 #[test]
 fn keys_suspend_and_interrupt_a_masked_program() {
     let vault = vault_with_value();
-    let run = shell_line(&masked("echo begun; read word; echo \"got $word $KEY\"; exec sleep 20"));
+    // The line break that follows Ctrl-Z arrives as an empty line.
+    let program =
+        r#"echo begun; until [ -n "$word" ]; do read word; done; echo "got $word $KEY"; exec sleep 20"#;
+    let run = shell_line(&masked(program));
     fs::write(vault.home().join("script"), format!("{run}\necho DEPLOYING\n")).unwrap();
     let keys = [
         ("ready> ", "bash script"),
@@ -106,7 +109,7 @@ fn keys_suspend_and_interrupt_a_masked_program() {
         ("ready> ", "exit"),
     ];
     let (_, screen) = shell_in_pty(&vault, "PS1='ready> ' bash --norc", &keys);
-    assert!(screen.contains(" ***\r\n") && !screen.contains("DEPLOYING"), "{screen}");
+    assert!(screen.contains("got it ***\r\n") && !screen.contains("DEPLOYING"), "{screen}");
 
     let piped = shell_line(&masked("test -t 1 && ! test -t 0 && echo \"on a terminal $KEY\""));
     let (code, screen) = shell_in_pty(&vault, &format!("true | {piped}"), &[]);
