@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use hyperion_vault_core::state::Rows;
 use hyperion_vault_core::state::table::branch_keys::{self, Conversion};
 use hyperion_vault_core::state::table::wraps;
@@ -14,12 +14,14 @@ use crate::check::replicas::ReplicaStates;
 use crate::cluster::Cluster;
 use crate::cluster::machine::Machine;
 use crate::faults::{self, Fault};
-use crate::workload::Workload;
+use crate::workload::{UnconfirmedGroup, Workload};
 use crate::world::World;
 use crate::world::link::LinkSpeed;
 use crate::world::process::Process;
 use crate::world::trace::Report;
 
+/// This seed, and every twentieth after it, runs [`unconfirmed_group`].
+pub(crate) const FIRST_UNCONFIRMED_GROUP_SEED: u64 = 9;
 const CLIENTS: usize = 5;
 const ENGINE_CLIENTS: usize = 2;
 /// These runs have slow links in every phase, so all checks of progress apply to them.
@@ -40,6 +42,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const COMPARE_INTERVAL: Duration = Duration::from_millis(700);
 
 pub(crate) fn run(seed: u64) -> Report {
+    if seed % 20 == FIRST_UNCONFIRMED_GROUP_SEED {
+        return simulate(seed, |main| async move { unconfirmed_group(&main).await });
+    }
     simulate(seed, |main| async move { phases(&main).await })
 }
 
@@ -146,6 +151,25 @@ async fn phases(main: &Arc<Process>) -> Result<(), String> {
         in_time(&cluster, "converging after the rewind", converge(&cluster)).await?;
     }
     Ok(())
+}
+
+/// Has runs of its own, because it skips weeks, which would end what the other workloads check.
+async fn unconfirmed_group(main: &Arc<Process>) -> Result<(), String> {
+    let cluster = Cluster::start(main, main.world.random.pick(&[3, 3, 5]));
+    let workload = Workload::new(&cluster);
+    in_time(&cluster, "forming the cluster", all_serve(&cluster, &workload)).await?;
+    let group = in_time(&cluster, "linking the logins", UnconfirmedGroup::set_up(&workload)).await??;
+    main.spawn(keep_comparing(Arc::clone(&cluster)));
+
+    let until = Instant::now() + FAULT_PHASE;
+    let faults = faults::inject(Arc::clone(main), Arc::clone(&cluster), Some(Fault::ClockJump), until);
+    let restore = Arc::clone(&workload).back_up_and_restore(until);
+    let running = [main.run(faults.boxed()), main.run(restore.boxed())];
+    in_time(&cluster, "finishing the requests", join(group.run(until), join_all(running))).await?.0?;
+
+    within(RECOVERY_TIMEOUT, &cluster, "recovering from the faults", all_serve(&cluster, &workload)).await?;
+    in_time(&cluster, "ending an unconfirmed group", group.verify()).await??;
+    in_time(&cluster, "converging", converge(&cluster)).await
 }
 
 /// Restarts all nodes with the same setting, and returns it.

@@ -7,7 +7,7 @@ use std::process::Command;
 use hyperion_vault_fixtures::prerequisite::has;
 use tracing_subscriber::EnvFilter;
 
-use crate::run::run;
+use crate::run::{FIRST_UNCONFIRMED_GROUP_SEED, run};
 
 /// The soak test repeats every fiftieth seed.
 const REPEATED_SEED: u64 = 0;
@@ -24,6 +24,11 @@ fn same_seed_gives_same_trace() {
 #[test]
 fn sample() {
     run_seeds(SAMPLE_SEEDS);
+}
+
+#[test]
+fn unconfirmed_group_lapses() {
+    run_seeds(FIRST_UNCONFIRMED_GROUP_SEED..FIRST_UNCONFIRMED_GROUP_SEED + 1);
 }
 
 #[test]

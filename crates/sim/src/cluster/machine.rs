@@ -135,6 +135,7 @@ impl Machine {
         let uses_branch_keys = self.branch_keys.lock().unwrap_or_else(|| self.world.random.percent(50));
         let keys = KeySettings { endpoint: self.kms.endpoint(self.id), uses_branch_keys };
         let (server, tasks) = Server::new(
+            self.world.clone(),
             node,
             self.database.clone(),
             self.aws.clone(),

@@ -82,6 +82,7 @@ use super::consensus::RaftConsensus;
 use super::keys::{KeySettings, Keys};
 use super::membership::RaftMembership;
 use super::peers::{PeerHandler, RaftPeers};
+use crate::world::World;
 use crate::world::aws::{AwsAccount, Sts};
 use crate::world::database::DatabaseServer;
 use crate::world::directory::DirectoryServers;
@@ -108,6 +109,7 @@ type Outside = (Arc<DatabaseServer>, Arc<AwsAccount>);
 impl Server {
     /// Also returns the server's background tasks.
     pub(super) fn new(
+        world: Arc<World>,
         node: Arc<Node>,
         database: Arc<DatabaseServer>,
         aws: Arc<AwsAccount>,
@@ -121,7 +123,7 @@ impl Server {
         let membership = Arc::new(RaftMembership(node.clone()));
         native.problems.register(vec![Arc::new(MemberProblems { node: node.node_id(), membership })]);
         node.set_peer_handler(Arc::new(parts.peer_handler(&native)));
-        let tasks = parts.workers(&native, database);
+        let tasks = parts.workers(world, &native, database);
         (Arc::new(Server { pipeline: parts.pipeline(&native), vault, native, node }), tasks)
     }
 

@@ -119,7 +119,7 @@ fn heal(cluster: &Cluster) {
     }
 }
 
-fn set_links(cluster: &Cluster, node: u64, cut_for: Duration) {
+pub(super) fn set_links(cluster: &Cluster, node: u64, cut_for: Duration) {
     for other in &cluster.machines {
         cluster.network.inject(node, other.id, LinkFault::Cut, cut_for);
         cluster.network.inject(other.id, node, LinkFault::Cut, cut_for);

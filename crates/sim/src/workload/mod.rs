@@ -21,6 +21,7 @@ mod ssh;
 mod temporary_access;
 mod totp;
 mod transit;
+mod unconfirmed_groups;
 mod watcher;
 mod wrong_clock;
 
@@ -33,6 +34,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use self::client::{Client, Request};
+pub(crate) use self::unconfirmed_groups::UnconfirmedGroup;
 use crate::check::Span;
 use crate::check::linearizability::Operation;
 use crate::cluster::Cluster;
@@ -203,10 +205,17 @@ impl Workload {
                 body: file.body,
                 media_type: BACKUP_MEDIA_TYPE,
                 uses_blocking_pool: true,
-                ..Request::new("restore", "POST /v1/restore", &[204, 409])
+                ..Request::new("restore", "POST /v1/restore", &[204, 400, 409])
             };
             // A clock jump can make the leader abandon the restore.
             let (restored, response) = self.client.send(&restore).await;
+            // A node that the KMS refuses cannot authenticate the backup. Nothing else may make it invalid.
+            if let Some(refusal) = response.as_ref().filter(|response| response.status == 400)
+                && let error = refusal.text("/error")
+                && !error.ends_with("KMS is misconfigured: simulated")
+            {
+                self.client.cluster.world.trace.violation(format!("a backup was refused: {error}"));
+            }
             if response.is_none_or(|response| response.is_success()) {
                 *self.backup_history.lock() =
                     vec![(taken, Operation::Backup), (restored, Operation::Restore)];

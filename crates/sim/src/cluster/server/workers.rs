@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, join};
+use hyperion_vault_app::access::identity::{Identities, MembershipEnds};
 use hyperion_vault_app::access::sweep::AccessSweep;
 use hyperion_vault_app::credentials::RestoredCredentials;
 use hyperion_vault_app::engines::{DeadlineCorrection, EngineWorker, Publisher};
@@ -35,6 +36,8 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::{ADMIN_TOKEN, Parts};
+use crate::world::World;
+use crate::world::blocking_pool::synchronous;
 use crate::world::database::DatabaseServer;
 
 const PAUSE_MIN: Duration = Duration::from_millis(20);
@@ -48,6 +51,7 @@ impl Parts {
     /// Each future is a task of its own.
     pub(super) fn workers(
         &self,
+        world: Arc<World>,
         native: &NativeApi,
         database: Arc<DatabaseServer>,
     ) -> Vec<BoxFuture<'static, ()>> {
@@ -55,6 +59,11 @@ impl Parts {
         let stop = CancellationToken::new;
         let cache = keys.cached.clone();
         let sample = Arc::new(KeySample::new(replica.clone(), keys.for_scans.clone()));
+        let membership_ends = self.run(MembershipEnds::new(
+            Identities::new(replica.clone(), self.grants.clone(), self.entropy.clone()),
+            self.audit_log.clone(),
+            RequestIds::new(self.entropy.clone()),
+        ));
         let mut tasks = vec![
             async move { cache.maintain().await }.boxed(),
             self.bootstrap().run_until_done().boxed(),
@@ -83,6 +92,7 @@ impl Parts {
                 audit_log: self.audit_log.clone(),
                 request_ids: RequestIds::new(self.entropy.clone()),
             }),
+            async move { synchronous(&world, membership_ends).await }.boxed(),
             self.run(SettleTime { replica: replica.clone() }),
             self.run(DeadlineCorrection::new(native.people.engines.clone())),
             self.run(QuotaUpkeep::new(replica.clone(), Quotas::default())),
