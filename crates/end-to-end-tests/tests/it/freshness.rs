@@ -85,7 +85,7 @@ async fn other_routes_reject_consistency_parameter() {
         assert!(is_expected_error, "{url}: {error}");
     }
     let refused = vault.expect(Method::PUT, "/v1/secrets/a?consistency=local", json!({}), 400).await;
-    assert_eq!(refused["error"], "unknown query parameter; expected one of: apply");
+    assert_eq!(refused["error"], "unknown query parameter; expected one of: source, apply");
 }
 
 #[tokio::test]
