@@ -6,7 +6,7 @@
 
 use std::borrow::Cow;
 
-use hyperion_vault_core::redact::{TOKEN_PREFIX, credentials_in, mask_in_place};
+use hyperion_vault_core::redact::{has_token, mask_in_place};
 
 use crate::{AccessClass, AccessEffect, Action, Event, Outcome, Record, RightsRecord};
 
@@ -60,10 +60,6 @@ pub(super) fn lacks_stored_name(record: &Record) -> bool {
     let names = name.chain(&record.mount).chain(found.map(|secret| &secret.name)).map(String::as_str);
     names_stored_things(record.action, record.outcome)
         && names.chain(unwrapped_path(record)).any(|name| name.contains(MASK_START))
-}
-
-fn has_token(name: &str) -> bool {
-    name.contains(TOKEN_PREFIX) && credentials_in(name).any(|found| found.contains(TOKEN_PREFIX))
 }
 
 fn unwrapped_path(record: &Record) -> Option<&str> {

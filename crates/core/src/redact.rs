@@ -64,6 +64,12 @@ pub fn has_credential(text: &str) -> bool {
     matches!(mask_credentials(text), Cow::Owned(_))
 }
 
+/// Returns whether `text` has one of our tokens in it. Unlike the other shapes, a token cannot be mistaken for a hash.
+#[must_use]
+pub fn has_token(text: &str) -> bool {
+    text.contains(TOKEN_PREFIX) && credentials_in(text).any(|found| found.contains(TOKEN_PREFIX))
+}
+
 /// Iterates over the parts of `text` that have the shape of a credential. Each extends to the end of its word.
 pub fn credentials_in(text: &str) -> impl Iterator<Item = &str> {
     find_all(text.as_bytes()).filter_map(|found| text.get(found))

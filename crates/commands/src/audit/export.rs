@@ -11,7 +11,7 @@ use hyperion_vault_api::audit_export::AuditRange;
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::time::{parse_rfc3339, rfc3339};
 use hyperion_vault_audit_format::export::{EXPORT_FORMAT, ExportLine};
-use hyperion_vault_core::redact::{TOKEN_PREFIX, credentials_in};
+use hyperion_vault_core::redact::{TOKEN_PREFIX, has_token};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use sha2::{Digest, Sha256};
 
@@ -183,7 +183,7 @@ impl ExportFile {
     }
 
     fn put_line(&mut self, line: &str) -> anyhow::Result<()> {
-        if line.contains(TOKEN_PREFIX) && credentials_in(line).any(|found| found.contains(TOKEN_PREFIX)) {
+        if has_token(line) {
             self.lines_with_tokens += 1;
         }
         self.checksum.update(line);
