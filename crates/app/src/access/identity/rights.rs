@@ -28,8 +28,8 @@ pub(crate) use admin::Admin;
 pub use named::Candidate;
 pub use sso_user::SsoUser;
 
+use super::IdentityReader;
 use super::login::alias_name;
-use super::{IdentityReader, ReportedMembership};
 use crate::access::logins::{login_rights, user_mapping};
 use crate::error::AppError;
 use crate::state::scan::{scan_identities, scan_settings};
@@ -141,11 +141,6 @@ impl<'a> RightsReader<'a> {
         let role = self.shared_role(path, SettingKind::MethodRole, CONFIG_ROLE)?;
         let token = role.and_then(|(_, role)| role.token_settings().cloned()).unwrap_or_default();
         refused_if_altered(self.mapped(path, token, &[], Some(user)))
-    }
-
-    /// Returns the entity's external groups, with the time at which each stops counting for its other logins.
-    pub fn reported_memberships(&self, entity: &Identity) -> Result<Vec<ReportedMembership>, AppError> {
-        self.identities.reported_memberships(entity)
     }
 
     /// Returns the entity with this alias, or one like a first login would create. That has revision 0.
