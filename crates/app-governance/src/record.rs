@@ -11,6 +11,7 @@ mod export;
 mod facts;
 mod flush;
 mod fold;
+mod in_use;
 mod legacy;
 mod method_moves;
 mod query;

@@ -27,6 +27,8 @@ pub struct DigestEntry {
     pub record: Box<Record>,
     pub last_seq: u64,
     pub last_time: Timestamp,
+    /// How many such records the digest has had, including those that were already taken as new.
+    pub count: u32,
 }
 
 impl DigestEntry {
@@ -182,6 +184,7 @@ impl Digest {
                 if let Some(entry) = position.and_then(|position| self.repeatable.get_mut(*position)) {
                     entry.last_seq = record.seq;
                     entry.last_time = record.time;
+                    entry.count = entry.count.saturating_add(1);
                     return;
                 }
                 self.positions.insert(self.key.clone(), self.repeatable.len());
@@ -189,7 +192,12 @@ impl Digest {
             }
         };
         self.weight += weight(&record);
-        list.push(DigestEntry { last_seq: record.seq, last_time: record.time, record: Box::new(record) });
+        list.push(DigestEntry {
+            last_seq: record.seq,
+            last_time: record.time,
+            count: 1,
+            record: Box::new(record),
+        });
     }
 }
 

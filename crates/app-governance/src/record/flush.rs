@@ -30,6 +30,7 @@ pub(super) struct Unstored {
     has_begun: bool,
     /// Whether the last digest had no room for some records. Only another flush reads them from the files.
     has_overflowed: bool,
+    has_flushed: bool,
     entries: Vec<DigestEntry>,
     /// The digest that the entries complete, and when it was taken.
     digest: Option<(Digest, Timestamp)>,
@@ -57,7 +58,13 @@ impl AccessRecord {
                 break;
             }
         }
+        unstored.has_flushed = true;
         Ok(())
+    }
+
+    /// Whether the record has the requests that this node answered before it started. `false` during a flush.
+    pub fn has_flushed(&self) -> bool {
+        self.unstored.try_lock().is_ok_and(|unstored| unstored.has_flushed)
     }
 
     /// Like [`flush`](Self::flush), but skips the repeated reads if there are many.

@@ -18,6 +18,7 @@ use hyperion_vault_core::state::Rows;
 use hyperion_vault_core::state::sealed::AsStored;
 use hyperion_vault_core::state::table::{meta, service_tokens, tokens};
 
+use super::in_use::Score;
 use super::method_moves::MethodMove;
 use super::row::{Ledger, PROOFS_SINCE, Row};
 use super::{
@@ -51,11 +52,14 @@ struct Fold<'a> {
     record: &'a Record,
     name: &'a str,
     span: Span,
+    count: u32,
     reader: Reader,
     /// The login role, if the record is from a release that did not name it.
     role: Option<TokenSource>,
     login_tokens: &'a mut LoginTokens,
     rows: &'a mut Vec<Row>,
+    /// The times and the number of all entries' requests, by full path.
+    uses: &'a mut BTreeMap<String, (Span, u32)>,
 }
 
 impl AccessRecord {
@@ -68,7 +72,8 @@ impl AccessRecord {
         let state = &AsStored(&*view);
         let mut rows = Vec::new();
         let mut roles = BTreeMap::<_, Option<TokenSource>>::new();
-        for DigestEntry { record, last_seq, last_time } in entries {
+        let mut uses = BTreeMap::new();
+        for DigestEntry { record, last_seq, last_time, count } in entries {
             let first = Stamp::of(record);
             let span = Span::at(first).union(Span::at(Stamp { time: *last_time, seq: *last_seq, ..first }));
             let name = record.name.as_deref().unwrap_or_default();
@@ -80,9 +85,24 @@ impl AccessRecord {
                 None => None,
             };
             let reader = reader_of(record);
-            Fold { host: self, state, record, name, span, reader, role, login_tokens, rows: &mut rows }
-                .run()?;
+            Fold {
+                host: self,
+                state,
+                record,
+                name,
+                span,
+                count: *count,
+                reader,
+                role,
+                login_tokens,
+                rows: &mut rows,
+                uses: &mut uses,
+            }
+            .run()?;
         }
+        rows.extend(uses.into_iter().map(|(path, (span, count))| {
+            Row::Reads(path, span, Vec::new(), Some(Score::of(count, span.last.time)))
+        }));
         Ok(rows)
     }
 }
@@ -149,9 +169,7 @@ impl Fold<'_> {
         match (record.action.access_class(), accessor) {
             (C::Read, _) => self.secrets(true),
             (C::Write, _) => self.secrets(false),
-            (C::Verification, _) if record.version.is_some() => {
-                self.rows.push(Row::Reads(self.full_path(self.name), self.span, Vec::new()))
-            }
+            (C::Verification, _) if record.version.is_some() => self.count_use(self.full_path(self.name)),
             (C::Rollback, _) => {
                 let path = self.full_path(self.name);
                 let kind = TransferKind::Rollback(record.version.unwrap_or(0));
@@ -326,16 +344,24 @@ impl Fold<'_> {
             (reader, ..) => reader.clone(),
         };
         let reading = Reading { reader, version, span: self.span };
+        self.count_use(path.clone());
         if matches!(reading.reader, Reader::Tokenless(_)) {
-            self.rows.push(Row::Reads(path, self.span, vec![reading]));
+            self.rows.push(Row::Reads(path, self.span, vec![reading], None));
         } else {
-            self.rows.extend([Row::Reads(path.clone(), self.span, Vec::new()), Row::Reading(path, reading)]);
+            self.rows.push(Row::Reading(path, reading));
         }
+    }
+
+    fn count_use(&mut self, path: String) {
+        let (span, count) = self.uses.entry(path).or_insert((self.span, 0));
+        *span = span.union(self.span);
+        *count = count.saturating_add(self.count);
     }
 
     fn engine_request(&mut self, action: EngineAction) {
         let record = self.record;
         let mount = self.full_path("");
+        self.count_use(mount.clone());
         let action = action.as_str().to_owned();
         // A stored certificate names its requester, but nothing says whose an accessor was once the token has ended.
         let is_unnamed = record.entity.is_none() && Accessor::parse(&record.actor).is_some();

@@ -165,7 +165,7 @@ impl Recorded {
         let store = &self.store;
         let mut readers = BTreeMap::<Reader, Reading>::new();
         for stay in self.stays(path, created_at)? {
-            let Some(Row::Reads(_, _, tokenless)) = store.get(&store.id(Table::Reads).and(&stay.path)?)?
+            let Some(Row::Reads(_, _, tokenless, _)) = store.get(&store.id(Table::Reads).and(&stay.path)?)?
             else {
                 continue;
             };
@@ -191,7 +191,7 @@ impl Recorded {
     /// `None` means that no read is recorded. [`Coverage`] says whether there may have been one.
     pub fn last_read(&self, path: &str, created_at: Timestamp) -> Result<Option<Timestamp>, AppError> {
         for stay in self.stays(path, created_at)? {
-            if let Some(Row::Reads(_, span, _)) =
+            if let Some(Row::Reads(_, span, ..)) =
                 self.store.get(&self.store.id(Table::Reads).and(&stay.path)?)?
                 && let Some(span) = stay.clip(span)
             {
@@ -204,7 +204,7 @@ impl Recorded {
     /// Returns the first read of any secret under this path.
     pub fn first_read(&self, path: &str) -> Result<Option<Timestamp>, AppError> {
         let row = self.store.get(&self.store.id(Table::Reads).and(path)?)?;
-        Ok(if let Some(Row::Reads(_, span, _)) = row { Some(span.first.time) } else { None })
+        Ok(if let Some(Row::Reads(_, span, ..)) = row { Some(span.first.time) } else { None })
     }
 
     /// Whether a read certainly came before a change.

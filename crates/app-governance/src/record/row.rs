@@ -9,6 +9,7 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use minicbor::{Decode, Encode};
 
 use super::bundle::Bundle;
+use super::in_use::Score;
 use super::method_moves::MethodMove;
 use super::{
     Acquisition, Confirmation, Credential, CredentialHistory, Gap, Occasion, Reader, Reading, Seen, Sighting,
@@ -45,9 +46,10 @@ pub(super) enum Row {
     /// By full path.
     #[n(7)]
     Reading(#[n(0)] String, #[n(1)] Reading),
-    /// Anyone's reads of a full path, and its readers without a token.
+    /// Anyone's reads of a full path or requests to an engine's mount, and its readers without a token. Releases below
+    /// feature level 18 skip the score.
     #[n(8)]
-    Reads(#[n(0)] String, #[n(1)] Span, #[n(2)] Vec<Reading>),
+    Reads(#[n(0)] String, #[n(1)] Span, #[n(2)] Vec<Reading>, #[n(3)] Option<Score>),
     /// From the first path to the second. The last field has the times of [`TransferKind::Retarget`], because releases
     /// below feature level 17 skip an unknown field, but cannot read an unknown kind.
     #[n(9)]
@@ -139,7 +141,8 @@ impl Row {
                 drop_oldest(failed, ITEMS_MAX);
             }
             (Row::Reading(_, own), Row::Reading(_, new)) => own.merge(&new, now),
-            (Row::Reads(_, span, tokenless), Row::Reads(_, new_span, new)) => {
+            (Row::Reads(_, span, tokenless, score), Row::Reads(_, new_span, new, new_score)) => {
+                *score = new_score.max(*score);
                 *span = extended(*span, new_span, now);
                 merge_tokenless(tokenless, new, now);
             }

@@ -51,9 +51,9 @@ proptest! {
 fn tokenless_readers_are_bounded() {
     let read = |ms: u64| {
         let reading = Reading { reader: Reader::Tokenless(Some(ms.to_string())), version: 1, span: span(ms) };
-        Row::Reads("s".into(), span(ms), vec![reading])
+        Row::Reads("s".into(), span(ms), vec![reading], None)
     };
-    let Row::Reads(_, _, mut readers) = merged((1..=100).map(read)) else { panic!() };
+    let Row::Reads(_, _, mut readers, _) = merged((1..=100).map(read)) else { panic!() };
     let others = Reading { reader: Reader::Tokenless(None), version: 1, span: span(1).union(span(84)) };
     assert_eq!(readers.pop(), Some(others));
     assert_eq!(readers.len(), ITEMS_MAX);

@@ -17,7 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long only one node knows a new fact.
 const NEW_FACTS_INTERVAL: Duration = Duration::from_secs(5);
 /// How long only one node knows of a repeated read. A crash refolds this much of the log.
-const FLUSH_INTERVAL: Duration = Duration::from_secs(600);
+pub(super) const FLUSH_INTERVAL: Duration = Duration::from_secs(600);
 const RETIRE_INTERVAL: Duration = Duration::from_secs(900);
 
 pub struct AccessRecording {

@@ -1,0 +1,180 @@
+//! Tells a node that starts which secrets and engine mounts were in use, and which of them most (ADR 0105).
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::scan::PAGE_ROWS;
+use hyperion_vault_core::time::Timestamp;
+use minicbor::{Decode, Encode};
+
+use super::row::Row;
+use super::store::Table;
+use super::worker::FLUSH_INTERVAL;
+use super::{AccessRecord, Transfer, TransferKind};
+
+/// An older read doesn't count, even if nothing was read since.
+const AGE_MS_MAX: u64 = 86_400_000;
+/// Reads count half as much after this time.
+const HALF_LIFE_MS: u64 = 600_000;
+
+/// Ranks the reads of a path by their number and age, as the time at which they count as much as one new read. The
+/// higher of two scores replaces the other, so that merging a row again changes nothing, as a sum would.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(transparent)]
+pub(super) struct Score(#[n(0)] Timestamp);
+
+impl Score {
+    pub(super) fn of(reads: u32, last: Timestamp) -> Score {
+        let quarter_doublings = u128::from(reads.max(1)).pow(4).ilog2();
+        Score(last.plus_ms(u64::from(quarter_doublings) * HALF_LIFE_MS / 4))
+    }
+}
+
+struct Use {
+    path: String,
+    last: Timestamp,
+    score: Score,
+}
+
+impl AccessRecord {
+    /// Returns the full paths that any node served within `period` of the last read before `started_at`, or later. The
+    /// most used come first, and those of engine mounts end with a slash. Some may no longer exist.
+    pub async fn paths_in_use(
+        &self,
+        started_at: Timestamp,
+        period: Duration,
+        limit: usize,
+    ) -> Result<Vec<String>, AppError> {
+        let store = self.store()?;
+        let table = store.id(Table::Reads);
+        let mut uses = Vec::new();
+        for (scanned, row) in store.scan(&table).enumerate() {
+            if let Row::Reads(path, span, _, score) = row?
+                && started_at.ms_since(span.last.time) < AGE_MS_MAX
+            {
+                let last = span.last.time;
+                uses.push(Use { path, last, score: score.unwrap_or(Score::of(1, last)) });
+            }
+            if uses.len() >= limit.saturating_mul(2) {
+                uses.sort_by_key(|one| Reverse(one.last));
+                uses.truncate(limit);
+            }
+            if scanned % PAGE_ROWS == 0 {
+                tokio::task::yield_now().await;
+            }
+        }
+        if uses.is_empty() {
+            return Ok(Vec::new());
+        }
+        let transfers = self.recorded(BTreeSet::new())?.transfers()?;
+        Ok(ranked(uses, &transfers, started_at, period, limit))
+    }
+}
+
+fn ranked(
+    uses: Vec<Use>,
+    transfers: &[Transfer],
+    started_at: Timestamp,
+    period: Duration,
+    limit: usize,
+) -> Vec<String> {
+    // Nothing is read while a single node is down, and running nodes store their repeated reads late.
+    let end = uses.iter().map(|one| one.last).filter(|last| *last < started_at).max().unwrap_or(started_at);
+    let since = end.minus_ms(u64::try_from((period + FLUSH_INTERVAL).as_millis()).unwrap_or(u64::MAX));
+    let recent = uses.into_iter().filter(|one| one.last >= since);
+    let mut scores: BTreeMap<_, _> = recent.map(|one| (one.path, one.score)).collect();
+    for transfer in transfers.iter().filter(|transfer| transfer.at.time >= since) {
+        add_destinations(&mut scores, transfer);
+    }
+    let mut scores = Vec::from_iter(scores);
+    scores.sort_by_key(|(_, score)| Reverse(*score));
+    scores.into_iter().map(|(path, _)| path).take(limit).collect()
+}
+
+/// The former paths stay, because a move is recorded before it is applied, and can still fail.
+fn add_destinations(scores: &mut BTreeMap<String, Score>, Transfer { kind, from, to, .. }: &Transfer) {
+    let moved: Vec<_> = match kind {
+        TransferKind::Move => scores.get(from).map(|score| (to.clone(), *score)).into_iter().collect(),
+        TransferKind::MountMove => scores
+            .range(from.clone()..)
+            .map_while(|(path, score)| Some((format!("{to}{}", path.strip_prefix(from.as_str())?), *score)))
+            .collect(),
+        TransferKind::Copy(_)
+        | TransferKind::KeyCopy
+        | TransferKind::Rollback(_)
+        | TransferKind::Retarget => Vec::new(),
+    };
+    for (path, score) in moved {
+        scores.entry(path).and_modify(|known| *known = score.max(*known)).or_insert(score);
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+    use crate::record::{Reading, Span, Stamp};
+
+    const TTL: Duration = Duration::from_secs(300);
+
+    fn minute(number: u64) -> Timestamp {
+        Timestamp::from_unix_ms(number * 60_000)
+    }
+
+    fn read(path: &str, reads: u32, at: u64) -> Use {
+        Use { path: path.to_owned(), last: minute(at), score: Score::of(reads, minute(at)) }
+    }
+
+    #[test]
+    fn ranks_the_reads_before_a_long_stop() {
+        let uses = || {
+            vec![
+                read("/s/abandoned", 1_000_000, 80),
+                read("/s/once", 1, 100),
+                read("/s/twice", 2, 99),
+                read("/s/three-times", 3, 98),
+                read("/s/often", 500, 90),
+            ]
+        };
+        let all = ["/s/often", "/s/three-times", "/s/twice", "/s/once"];
+        assert_eq!(ranked(uses(), &[], minute(400), TTL, 10), all);
+        assert_eq!(ranked(uses(), &[], minute(400), TTL, 1), ["/s/often"]);
+        let with_new_read = uses().into_iter().chain([read("/s/new", 1, 401)]).collect();
+        assert_eq!(ranked(with_new_read, &[], minute(400), TTL, 10).len(), all.len() + 1);
+    }
+
+    #[test]
+    fn follows_moves_but_not_copies() {
+        let transfer = |kind, from: &str, to: &str| Transfer {
+            at: Stamp { time: minute(101), ..Stamp::default() },
+            kind,
+            from: from.to_owned(),
+            to: to.to_owned(),
+        };
+        let transfers = [
+            transfer(TransferKind::Copy(1), "/s/a", "/s/copy"),
+            transfer(TransferKind::Move, "/s/a", "/s/b"),
+            transfer(TransferKind::MountMove, "/s/", "/t/"),
+        ];
+        let paths =
+            ranked(vec![read("/s/a", 1, 100), read("/sx/a", 1, 100)], &transfers, minute(102), TTL, 10);
+        assert_eq!(paths, ["/s/a", "/s/b", "/sx/a", "/t/a", "/t/b"]);
+    }
+
+    #[test]
+    fn releases_without_scores_share_the_rows() {
+        #[derive(Debug, PartialEq, Encode, Decode)]
+        enum Released {
+            #[n(8)]
+            Reads(#[n(0)] String, #[n(1)] Span, #[n(2)] Vec<Reading>),
+        }
+        let span = Span::at(Stamp::default());
+        let row = |score| Row::Reads("/s/a".to_owned(), span, Vec::new(), score);
+        let released = Released::Reads("/s/a".to_owned(), span, Vec::new());
+        let scored = minicbor::to_vec(row(Some(Score::of(2, minute(1))))).unwrap();
+        assert_eq!(minicbor::decode::<Released>(&scored).unwrap(), released);
+        assert_eq!(minicbor::decode::<Row>(&minicbor::to_vec(released).unwrap()).unwrap(), row(None));
+    }
+}
