@@ -2,6 +2,7 @@
 
 pub mod branch_loader;
 pub mod conversion;
+pub mod early;
 pub mod kms_probe;
 mod pace;
 pub mod recovery_backfill;

@@ -6,6 +6,7 @@ pub mod branch;
 pub mod envelope;
 pub mod error_log;
 pub mod guard;
+pub mod in_use;
 pub mod master_move;
 pub mod recovery;
 pub mod stored;

@@ -274,6 +274,10 @@ impl Backend for AwsProvider {
         })
     }
 
+    fn has_spare_capacity(&self) -> bool {
+        true
+    }
+
     fn permission(&self, operation: Operation) -> &'static str {
         permission(operation)
     }

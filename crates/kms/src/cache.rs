@@ -55,6 +55,13 @@ pub struct CacheConfig {
     pub entries_max: u64,
 }
 
+impl CacheConfig {
+    #[must_use]
+    pub fn is_enabled(&self) -> bool {
+        !self.ttl.is_zero() && self.entries_max > 0
+    }
+}
+
 /// Cache statistics since startup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CacheStats {
@@ -71,7 +78,7 @@ pub struct CacheStats {
 /// A key provider wrapper that caches unwrapped data keys. Its owner must run [`CachingKeyProvider::maintain`].
 pub struct CachingKeyProvider<P> {
     provider: P,
-    is_enabled: bool,
+    config: CacheConfig,
     store: Mutex<Store>,
     /// The unwrap calls under way. A call lives as long as someone waits for it.
     loads: Mutex<HashMap<Fingerprint, Weak<Load>>>,
@@ -102,7 +109,7 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
         let (refreshes, queued_refreshes) = mpsc::channel(QUEUED_REFRESHES_MAX);
         CachingKeyProvider {
             provider,
-            is_enabled: !config.ttl.is_zero() && config.entries_max > 0,
+            config,
             store: Mutex::new(Store::new(config)),
             loads: Mutex::default(),
             refreshes,
@@ -112,6 +119,31 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
             misses: AtomicU64::new(0),
             provider_calls: AtomicU64::new(0),
         }
+    }
+
+    /// Returns the wrapped provider.
+    #[must_use]
+    pub fn provider(&self) -> &P {
+        &self.provider
+    }
+
+    #[must_use]
+    pub fn config(&self) -> CacheConfig {
+        self.config
+    }
+
+    /// Caches a key that a read is expected to need, and returns whether that took a call. It is no hit or miss, and
+    /// the key is refreshed only if it is read.
+    pub async fn unwrap_early(
+        &self,
+        wrapped: &WrappedDataKey,
+        context: &EncryptionContext,
+    ) -> Result<bool, KmsError> {
+        let fingerprint = self.fingerprint(wrapped, context);
+        if !self.config.is_enabled() || self.store.lock().is_recent(&fingerprint) {
+            return Ok(false);
+        }
+        self.load(fingerprint, wrapped, context).await.map(|_| true)
     }
 
     #[must_use]
@@ -238,7 +270,7 @@ impl<P: KeyProvider> KeyProvider for CachingKeyProvider<P> {
         context: &'a EncryptionContext,
     ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
         Box::pin(async move {
-            if !self.is_enabled {
+            if !self.config.is_enabled() {
                 self.misses.fetch_add(1, Ordering::Relaxed);
                 self.provider_calls.fetch_add(1, Ordering::Relaxed);
                 return self.provider.unwrap_data_key(wrapped, context).await;

@@ -161,6 +161,10 @@ impl Backend for LocalProvider {
         })
     }
 
+    fn has_spare_capacity(&self) -> bool {
+        true
+    }
+
     fn permission(&self, _: Operation) -> &'static str {
         ""
     }

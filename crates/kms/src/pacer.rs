@@ -59,6 +59,10 @@ impl Pacer {
         *next_turn = Some(turn + interval);
     }
 
+    pub(crate) fn has_waiting_calls(&self) -> bool {
+        self.next_turn.try_lock().is_err()
+    }
+
     pub(crate) fn served(&self) {
         let mut state = self.lock();
         state.served = state.served.saturating_add(1);

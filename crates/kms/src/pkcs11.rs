@@ -227,6 +227,10 @@ impl Backend for Pkcs11Provider {
         })
     }
 
+    fn has_spare_capacity(&self) -> bool {
+        true
+    }
+
     fn permission(&self, operation: Operation) -> &'static str {
         match operation {
             Operation::Generate | Operation::Wrap | Operation::CurrentKey => "CKA_ENCRYPT",

@@ -82,6 +82,9 @@ pub trait Backend: KeyProvider {
         context: &'a EncryptionContext,
     ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>>;
 
+    /// Whether a call that nobody waits for may start now: the circuit is closed, and it would delay no other call.
+    fn has_spare_capacity(&self) -> bool;
+
     /// Names the permission that `operation` requires in the KMS. Empty if there is none.
     fn permission(&self, operation: Operation) -> &'static str;
 
@@ -344,6 +347,10 @@ impl<P: Backend + ?Sized> Backend for Arc<P> {
         context: &'a EncryptionContext,
     ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
         (**self).generate_data_key_under(key_id, context)
+    }
+
+    fn has_spare_capacity(&self) -> bool {
+        (**self).has_spare_capacity()
     }
 
     fn permission(&self, operation: Operation) -> &'static str {

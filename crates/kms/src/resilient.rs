@@ -364,6 +364,12 @@ impl<P: Backend> Backend for RetryingKeyProvider<P> {
         })
     }
 
+    fn has_spare_capacity(&self) -> bool {
+        self.is_reachable()
+            && !self.service.pacer.has_waiting_calls()
+            && self.slots.available_permits() > CONCURRENT_CALLS_MAX / 2
+    }
+
     fn permission(&self, operation: Operation) -> &'static str {
         self.provider.permission(operation)
     }

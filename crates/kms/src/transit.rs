@@ -211,6 +211,10 @@ impl Backend for TransitProvider {
         })
     }
 
+    fn has_spare_capacity(&self) -> bool {
+        true
+    }
+
     fn permission(&self, operation: Operation) -> &'static str {
         match operation {
             Operation::Generate | Operation::Wrap => "update on encrypt/KEY",

@@ -14,12 +14,6 @@ const QUIET_REMOVAL_MAX: Duration = Duration::from_secs(45);
 const RETURN_MAX: Duration = Duration::from_secs(10);
 const LASTING: Duration = Duration::from_secs(3_600);
 
-impl Scenario {
-    fn fail_all(&self, fault: KmsFault, duration: Duration) {
-        self.cluster.machines.iter().for_each(|machine| self.cluster.kms.inject(machine.id, fault, duration));
-    }
-}
-
 #[test]
 fn leader_without_the_kms_hands_over_once() {
     for (seed, fault) in (1..).zip(KmsFault::LOSSES) {

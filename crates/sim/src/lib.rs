@@ -6,8 +6,9 @@
 //! failover   scenarios that time elections, or expect none
 //! disk_loss  a scenario in which a follower is readmitted under write load
 //! kms_loss   scenarios in which one node or all of them lose the KMS
+//! early_unwrapping  scenarios in which the KMS fails after a change or a restart
 //! sick_node  scenarios in which nodes have a slow or hung disk, are starved, cut off or removed
-//! scenario   what those two observe
+//! scenario   what those three observe
 //! slow_links scenarios that time writes and catch-up under lasting latency and limited bandwidth
 //! run        the phases of one run
 //! faults     which faults are injected, and when
@@ -21,6 +22,7 @@
 mod check;
 mod cluster;
 mod disk_loss;
+mod early_unwrapping;
 mod failover;
 mod faults;
 mod kms_loss;

@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::Cluster;
 use crate::workload::Workload;
+use crate::world::kms::KmsFault;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
@@ -35,6 +36,10 @@ impl Scenario {
                 sleep(SECOND).await;
             }
         });
+    }
+
+    pub(crate) fn fail_all(&self, fault: KmsFault, duration: Duration) {
+        self.cluster.machines.iter().for_each(|machine| self.cluster.kms.inject(machine.id, fault, duration));
     }
 
     async fn removed(&self) -> BTreeSet<u64> {

@@ -19,6 +19,7 @@ use zeroize::Zeroizing;
 
 use crate::error::AppError;
 use crate::keys::branch::BranchKeyProvider;
+use crate::keys::in_use::{KeyHash, SecretsInUse};
 use crate::keys::master_move::KeyMove;
 use crate::keys::recovery::RecoveryKeys;
 use crate::limits::rate_limits::meter;
@@ -31,12 +32,13 @@ pub struct Envelopes {
     key_move: Option<Arc<KeyMove>>,
     recovery: Option<Arc<RecoveryKeys>>,
     branch_keys: Option<Arc<BranchKeyProvider>>,
+    in_use: Option<Arc<SecretsInUse>>,
 }
 
 impl Envelopes {
     #[must_use]
     pub fn new(keys: Arc<dyn KeyProvider>, entropy: Arc<dyn Entropy>) -> Envelopes {
-        Envelopes { keys, entropy, key_move: None, recovery: None, branch_keys: None }
+        Envelopes { keys, entropy, key_move: None, recovery: None, branch_keys: None, in_use: None }
     }
 
     /// Wraps with the previous master key while a member holds back the move.
@@ -55,6 +57,12 @@ impl Envelopes {
     #[must_use]
     pub fn with_branch_keys(self, branch_keys: Option<Arc<BranchKeyProvider>>) -> Envelopes {
         Envelopes { branch_keys, ..self }
+    }
+
+    /// Records the secrets that are served, so that their next keys are unwrapped early.
+    #[must_use]
+    pub fn with_secrets_in_use(self, in_use: Option<Arc<SecretsInUse>>) -> Envelopes {
+        Envelopes { in_use, ..self }
     }
 
     /// Whether this node's settings ask for branch keys.
@@ -214,6 +222,21 @@ impl Envelopes {
             return Err(altered(secret, version, "the decrypted value does not match the secret's format"));
         }
         Ok(payload)
+    }
+
+    /// Like [`Envelopes::open`], for a client that reads the value. Reading the current version puts the secret in use,
+    /// even if it fails.
+    pub(crate) async fn serve(
+        &self,
+        secret: &Secret,
+        version: VersionNumber,
+        sealed: &SealedVersion,
+    ) -> Result<SecretPayload, AppError> {
+        let opened = self.open(secret, version, sealed).await;
+        if let Some(in_use) = self.in_use.as_ref().filter(|_| version == secret.current) {
+            in_use.record(&secret.name, opened.is_ok().then(|| KeyHash::of(sealed)));
+        }
+        opened
     }
 
     async fn decrypt(

@@ -258,6 +258,10 @@ impl Backend for GuardedBackend {
         })
     }
 
+    fn has_spare_capacity(&self) -> bool {
+        self.backend.has_spare_capacity()
+    }
+
     fn permission(&self, operation: Operation) -> &'static str {
         self.backend.permission(operation)
     }

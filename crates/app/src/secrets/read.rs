@@ -90,8 +90,7 @@ impl Secrets {
                 return Err(Refusal::SecretNotFound.into());
             }
             let version = load_reserved(|| current_version(&view, &secret)).await?;
-            let current = secret.current;
-            return self.open_version(secret, current, &version).await;
+            return self.serve_current(secret, &version).await;
         };
         let now = self.replica.now(&view)?;
         let load = || {
@@ -166,7 +165,7 @@ impl Secrets {
         let opened = stream::iter(stored)
             .map(|stored| async {
                 match stored? {
-                    Some(stored) => Ok(Some(self.open_boxed(stored).await?)),
+                    Some(stored) => Ok(Some(self.serve_boxed(stored).await?)),
                     None => Ok(None),
                 }
             })
@@ -272,12 +271,16 @@ impl Secrets {
 
     /// Fails with [`Refusal::VersionDeleted`] if the current version is not readable.
     pub(super) async fn open_current(&self, view: &View, secret: Secret) -> Result<OpenedSecret, AppError> {
-        if !self.is_readable(view, &secret)? {
-            return Err(Refusal::VersionDeleted.into());
-        }
-        let version = current_version(view, &secret)?;
+        let version = self.readable_version(view, &secret)?;
         let current = secret.current;
         self.open_version(secret, current, &version).await
+    }
+
+    pub(super) fn readable_version(&self, view: &View, secret: &Secret) -> Result<Version, AppError> {
+        if !self.is_readable(view, secret)? {
+            return Err(Refusal::VersionDeleted.into());
+        }
+        current_version(view, secret)
     }
 
     pub(super) fn stored_current(&self, view: &View, permit: &SecretPermit) -> Result<BatchEntry, AppError> {
@@ -290,9 +293,19 @@ impl Secrets {
         }
     }
 
-    async fn open_boxed(&self, stored: Box<(Secret, Version)>) -> Result<OpenedSecret, AppError> {
+    /// Decrypts the current version for a client that reads it.
+    pub(super) async fn serve_current(
+        &self,
+        secret: Secret,
+        version: &Version,
+    ) -> Result<OpenedSecret, AppError> {
+        let payload = self.envelopes.serve(&secret, secret.current, &version.sealed).await?;
+        Ok(OpenedSecret { version: secret.current, created_at: version.created_at, secret, payload })
+    }
+
+    async fn serve_boxed(&self, stored: Box<(Secret, Version)>) -> Result<OpenedSecret, AppError> {
         let (secret, version) = &*stored;
-        let payload = self.envelopes.open(secret, secret.current, &version.sealed).await?;
+        let payload = self.envelopes.serve(secret, secret.current, &version.sealed).await?;
         let (secret, version) = *stored;
         Ok(OpenedSecret { version: secret.current, created_at: version.created_at, secret, payload })
     }
@@ -306,7 +319,7 @@ impl Secrets {
         value: &Plaintext,
     ) -> Result<Option<VerifyOutcome>, AppError> {
         let Some(version) = versions::get(&**view, &secret.name, number)? else { return Ok(None) };
-        let payload = self.envelopes.open(secret, number, &version.sealed).await?;
+        let payload = self.envelopes.serve(secret, number, &version.sealed).await?;
         Ok(bool::from(matches(&payload, value)).then_some(VerifyOutcome::Valid(number)))
     }
 

@@ -4,6 +4,7 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::SecretsMount;
 use hyperion_vault_core::history::{History, HistorySettings, VersionMetadata, VersionState, VersionsMax};
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
+use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Operation, Principal, SecretPermit};
 use hyperion_vault_core::secret::{Secret, SecretFormat, VersionNumber};
@@ -134,7 +135,10 @@ impl Secrets {
         memory::reserve_values(metadata.ciphertext_bytes).await?;
         let rotates_in = secret.next_rotation_at.map(|at| at.since(now));
         let payload = match metadata.state(&secret, now) {
-            VersionState::Current => Some(self.open_current(&view, secret).await?.payload),
+            VersionState::Current => {
+                let version = self.readable_version(&view, &secret)?;
+                Some(self.serve_current(secret, &version).await?.payload)
+            }
             state if state.is_readable() => Some(self.open_stored(&view, secret, number).await?.payload),
             _ => None,
         };
@@ -277,7 +281,7 @@ impl Secrets {
         limit: Option<usize>,
     ) -> Result<Vec<String>, AppError> {
         if !principal.can_list(folder) {
-            return Err(hyperion_vault_core::policy::Denied::missing("list", folder).into());
+            return Err(principal.list_denial(folder).into());
         }
         let view = self.replica.view();
         let mut names: Vec<String> = Vec::new();
@@ -302,6 +306,33 @@ impl Secrets {
             }
             tokio::task::yield_now().await;
         }
+    }
+
+    /// Removes the secrets whose current version is deleted from a listing of `folder`, and returns at most `limit`
+    /// entries. Subfolders stay, whatever they contain.
+    pub async fn without_deleted(
+        &self,
+        mount: &Mount,
+        folder: &str,
+        entries: Vec<String>,
+        limit: Option<usize>,
+    ) -> Result<Vec<String>, AppError> {
+        let view = self.replica.view();
+        let now = self.replica.now(&view)?;
+        let mut kept = Vec::new();
+        for (index, entry) in entries.into_iter().enumerate() {
+            let name = mount.name(&format!("{folder}{entry}")).ok().filter(|_| !entry.ends_with('/'));
+            if !name.map_or(Ok(false), |name| is_current_deleted(&view, &name, now))? {
+                kept.push(entry);
+            }
+            if Some(kept.len()) == limit {
+                break;
+            }
+            if index % LIST_CHUNK == LIST_CHUNK - 1 {
+                tokio::task::yield_now().await;
+            }
+        }
+        Ok(kept)
     }
 
     fn versioned(&self, view: &View, name: &SecretName) -> Result<Option<VersionedSecret>, AppError> {
@@ -337,6 +368,12 @@ fn visible_versions(settings: &HistorySettings, mount: &SecretsMount) -> u64 {
 }
 
 /// Returns whether a version is among the latest `visible` and is not pending.
+fn is_current_deleted(view: &View, name: &SecretName, now: Timestamp) -> Result<bool, AppError> {
+    let Some(secret) = secrets::get(&**view, name)? else { return Ok(false) };
+    let current = versions::describe(&**view, name, secret.current, now)?;
+    Ok(current.and_then(|(_, version)| version.deleted_at).is_some_and(|at| at <= now))
+}
+
 fn is_visible(number: VersionNumber, secret: &Secret, visible: u64) -> bool {
     let current = secret.current.get();
     number.get() <= current && number.get().saturating_add(visible) > current

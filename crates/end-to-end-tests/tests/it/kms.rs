@@ -5,6 +5,7 @@ mod branch_keys;
 mod bulk;
 mod certificate_logins;
 mod check;
+mod early;
 mod faults;
 mod local;
 mod outage;

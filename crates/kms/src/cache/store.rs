@@ -83,6 +83,12 @@ impl Store {
         entry.covers_outage(&self.config, &self.contact).then(|| copy(&entry.key))
     }
 
+    /// Whether the key is cached, and too new for a refresh.
+    pub(super) fn is_recent(&self, fingerprint: &Fingerprint) -> bool {
+        let age_max = self.share_of_ttl(REFRESH_FROM_PERMILLE);
+        self.entries.peek(fingerprint).is_some_and(|entry| entry.unwrapped_at.elapsed() < age_max)
+    }
+
     /// Whether a queued refresh is still needed. A reader may have loaded the key meanwhile.
     pub(super) fn awaits_refresh(&self, fingerprint: &Fingerprint) -> bool {
         self.entries.peek(fingerprint).is_some_and(|entry| entry.refresh_at.is_none())

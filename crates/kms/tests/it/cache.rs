@@ -145,6 +145,21 @@ async fn second_read_hits_cache() {
     assert_eq!(keys.stats(), CacheStats { hits: 2, misses: 1, provider_calls: 1, entries: 1 });
 }
 
+#[tokio::test(start_paused = true)]
+async fn early_unwrap_is_no_use_and_keeps_the_lifetime() {
+    let service = Service::new();
+    let keys = cached(&service, LONG, 10);
+    let (wrapped, key) = generate_key(&service, "a").await;
+    for has_called in [true, false] {
+        assert_eq!(keys.unwrap_early(&wrapped, &context("a", 1)).await, Ok(has_called));
+    }
+    assert_eq!(keys.stats(), CacheStats { hits: 0, misses: 0, provider_calls: 1, entries: 1 });
+    service.set_down(true);
+    assert_eq!(unwrap(&keys, &wrapped, "a").await, Ok(key));
+    tokio::time::advance(LONG).await;
+    assert_eq!(unwrap(&keys, &wrapped, "a").await, Err(unavailable()));
+}
+
 #[tokio::test]
 async fn key_expires_during_a_suspend() {
     let service = Service::new();

@@ -111,6 +111,10 @@ impl Backend for RestrictedProvider {
         })
     }
 
+    fn has_spare_capacity(&self) -> bool {
+        true
+    }
+
     fn permission(&self, operation: Operation) -> &'static str {
         operation.as_str()
     }

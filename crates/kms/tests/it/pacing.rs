@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use hyperion_vault_kms::{KeyProvider, KmsRetryConfig, Outage, RetryingKeyProvider};
+use hyperion_vault_kms::{Backend, KeyProvider, KmsRetryConfig, Outage, RetryingKeyProvider};
 use tokio::time::{Instant, sleep};
 
 use crate::fixture::{context, entropy};
 use crate::scripted::{Behavior, MockProvider, RecordingObserver, outage};
 
-fn node(provider: &Arc<MockProvider>) -> impl KeyProvider + use<> {
+fn node(provider: &Arc<MockProvider>) -> impl Backend + use<> {
     let observer = Arc::new(RecordingObserver::default());
     RetryingKeyProvider::new(Arc::clone(provider), KmsRetryConfig { retries_max: 5 }, entropy(), observer)
 }
@@ -54,4 +54,29 @@ async fn retries_add_no_load_and_pacing_ends_with_the_throttling() {
     let started = Instant::now();
     assert_eq!(failures(&nodes, 64, 64).await, 0);
     assert_eq!(started.elapsed(), Duration::from_millis(20));
+}
+
+#[tokio::test(start_paused = true)]
+async fn has_no_spare_capacity_while_calls_wait_or_the_circuit_is_open() {
+    let provider = Arc::new(MockProvider::new([], Behavior::Succeed));
+    provider.set_latency(Duration::from_millis(20));
+    let nodes = [node(&provider)];
+    let has_capacity_during = async |calls, clients, after_ms| {
+        let look = async {
+            sleep(Duration::from_millis(after_ms)).await;
+            nodes[0].has_spare_capacity()
+        };
+        tokio::join!(failures(&nodes, calls, clients), look).1
+    };
+    assert!(has_capacity_during(100, 16, 10).await);
+    assert!(!has_capacity_during(100, 64, 10).await, "most slots are taken");
+    sleep(Duration::from_secs(2)).await;
+    provider.set_quota(20);
+    assert!(!has_capacity_during(200, 16, 2_000).await, "calls are paced");
+    assert!(nodes[0].has_spare_capacity());
+
+    sleep(Duration::from_secs(5)).await;
+    provider.set_fallback(outage(Outage::Unreachable));
+    assert_eq!(failures(&nodes, 8, 8).await, 8);
+    assert!(!nodes[0].has_spare_capacity());
 }

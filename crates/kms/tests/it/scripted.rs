@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use hyperion_vault_crypto::DataKey;
 use hyperion_vault_kms::{
-    CallResult, CurrentKey, EncryptionContext, GeneratedDataKey, KeyProvider, KmsError, KmsObserver,
-    LocalProvider, Operation, Outage, WrappedDataKey,
+    Backend, CallResult, CurrentKey, EncryptionContext, GeneratedDataKey, KeyProvider, KmsError, KmsObserver,
+    LocalProvider, Operation, Outage, ProviderKind, WrappedDataKey,
 };
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -116,6 +116,48 @@ struct InFlightGuard<'a>(&'a AtomicUsize);
 impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::SeqCst);
+    }
+}
+
+impl Backend for MockProvider {
+    fn kind(&self) -> ProviderKind {
+        self.local.kind()
+    }
+
+    fn handles(&self, key_id: &str) -> bool {
+        self.local.handles(key_id)
+    }
+
+    fn wrap_data_key<'a>(
+        &'a self,
+        key: &'a DataKey,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
+        self.local.wrap_data_key(key, context)
+    }
+
+    fn generate_data_key_under<'a>(
+        &'a self,
+        key_id: &'a str,
+        context: &'a EncryptionContext,
+    ) -> BoxFuture<'a, Result<GeneratedDataKey, KmsError>> {
+        self.local.generate_data_key_under(key_id, context)
+    }
+
+    fn has_spare_capacity(&self) -> bool {
+        true
+    }
+
+    fn permission(&self, operation: Operation) -> &'static str {
+        self.local.permission(operation)
+    }
+
+    fn renew_credentials(&self) -> BoxFuture<'_, ()> {
+        self.local.renew_credentials()
+    }
+
+    fn cluster_id(&self) -> BoxFuture<'_, Result<Option<String>, KmsError>> {
+        self.local.cluster_id()
     }
 }
 

@@ -9,8 +9,8 @@ pub use self::providers::{KMS_KEY_ID_BYTES_MAX, LOCAL_PREVIOUS_KEYS_MAX, Provide
 use super::environment::{Environment, not_one_of};
 use super::error::Warning;
 use super::settings_table::{
-    DEK_CACHE_OUTAGE_TTL_SECS, DEK_CACHE_TTL_SECS, KMS_BRANCH_KEYS, KMS_MAX_RETRIES, KMS_MODE,
-    RECOVERY_RECIPIENTS,
+    DEK_CACHE_OUTAGE_TTL_SECS, DEK_CACHE_TTL_SECS, DEK_CACHE_UNWRAP_EARLY, KMS_BRANCH_KEYS, KMS_MAX_RETRIES,
+    KMS_MODE, RECOVERY_RECIPIENTS,
 };
 
 /// KMS settings. Does not implement `Debug`, because it may contain keys.
@@ -28,6 +28,7 @@ pub struct Keys {
     pub data_key_cache_ttl: Seconds,
     /// Additional time that a key stays cached while the KMS is unavailable.
     pub data_key_cache_outage_ttl: Seconds,
+    pub unwraps_early: bool,
 }
 
 impl Keys {
@@ -56,6 +57,7 @@ impl Keys {
             retries_max: u32::try_from(env.number(&KMS_MAX_RETRIES)).unwrap_or(u32::MAX),
             data_key_cache_ttl,
             data_key_cache_outage_ttl,
+            unwraps_early: env.flag(&DEK_CACHE_UNWRAP_EARLY),
         }
     }
 }

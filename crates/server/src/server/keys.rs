@@ -15,6 +15,7 @@ use hyperion_vault_app::keys::recovery::RecoveryKeys;
 use hyperion_vault_app::ports::Peers;
 use hyperion_vault_app::state::grants::GrantVerifier;
 use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_app_operations::keys::early::EarlyUnwrapper;
 use hyperion_vault_app_operations::keys::rewrap::polls::RotationPolls;
 use hyperion_vault_app_operations::keys::sample::KeySample;
 use hyperion_vault_app_operations::keys::verification::{KeyVerifier, VerifierDependencies};
@@ -22,8 +23,8 @@ use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_dns::repeat_after_slow_lookup;
 use hyperion_vault_kms::{
     AwsProvider, Backend, CacheConfig, CachingKeyProvider, EncryptionContext, KeyProvider, KeyRing,
-    KmsObserver, KmsRetryConfig, LocalProvider, Pkcs11Provider, ProviderCheck, RetryingKeyProvider,
-    TransitProvider, check,
+    KmsObserver, KmsRetryConfig, LocalProvider, Pkcs11Provider, ProviderCheck, ProviderKind,
+    RetryingKeyProvider, TransitProvider, check,
 };
 use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
@@ -41,7 +42,7 @@ const CACHED_DATA_KEYS_MAX: u64 = 100_000;
 const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The key ring with its outer layers.
-pub(super) type Keys = LoggingKeyProvider<CachingKeyProvider<Arc<KeyRing>>>;
+pub(super) type Keys = LoggingKeyProvider<Arc<CachingKeyProvider<Arc<KeyRing>>>>;
 
 /// The node's components for key management.
 pub(super) struct KeyManagement {
@@ -53,6 +54,8 @@ pub(super) struct KeyManagement {
     pub(super) for_scans: Arc<BranchKeyProvider>,
     pub(super) uses_branch_keys: bool,
     pub(super) cache_ttl: Duration,
+    /// `None` if no key is unwrapped early.
+    pub(super) early: Option<Arc<EarlyUnwrapper>>,
     pub(super) sample: Arc<KeySample>,
     pub(super) rotation_polls: Arc<RotationPolls>,
     verifier: OnceLock<Arc<KeyVerifier>>,
@@ -80,7 +83,13 @@ impl KeyManagement {
             Arc::new(BranchKeyProvider::new(Arc::clone(replica), direct, Arc::clone(&cached) as Arc<_>))
         };
         let for_scans = with_branch_keys(Arc::clone(&ring) as Arc<_>);
+        // A local master key is neither slow nor ever unavailable.
+        let is_remote = |backend: &Arc<dyn Backend>| backend.kind() != ProviderKind::Local;
+        let early = EarlyUnwrapper::new(Arc::clone(replica), Arc::clone(cached.provider())).filter(|_| {
+            settings.unwraps_early && (is_remote(ring.current()) || ring.others().iter().any(is_remote))
+        });
         KeyManagement {
+            early: early.map(Arc::new),
             sample: Arc::new(KeySample::new(Arc::clone(replica), Arc::clone(&for_scans) as Arc<_>)),
             for_requests: with_branch_keys(Arc::clone(&cached) as Arc<_>),
             for_scans,
@@ -101,6 +110,7 @@ impl KeyManagement {
         Envelopes::new(Arc::clone(keys) as Arc<_>, Arc::clone(entropy))
             .with_key_move(self.key_move.clone())
             .with_recovery(self.recovery.clone())
+            .with_secrets_in_use(self.early.as_ref().map(|early| early.in_use()))
             .with_branch_keys(self.uses_branch_keys.then(|| Arc::clone(keys)))
     }
 
@@ -144,7 +154,7 @@ fn cached(ring: Arc<KeyRing>, settings: &config::Keys) -> Keys {
         outage_ttl: Duration::from_secs(settings.data_key_cache_outage_ttl.get()),
         entries_max: CACHED_DATA_KEYS_MAX,
     };
-    LoggingKeyProvider::new(CachingKeyProvider::new(ring, cache_config))
+    LoggingKeyProvider::new(Arc::new(CachingKeyProvider::new(ring, cache_config)))
 }
 
 /// Without an observer, the providers have no retries and no circuit breaker.

@@ -9,6 +9,7 @@ use hyperion_vault_app::engines::Engines;
 use hyperion_vault_app::keys::recovery::Coverage;
 use hyperion_vault_app::state::grants::GrantVerifier;
 use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_app_operations::keys::early::EarlyUnwrapper;
 use hyperion_vault_audit::AuditLog;
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::state::table::{compaction, meta, rewrap, rotation_due};
@@ -41,6 +42,7 @@ pub(super) fn all(
     ]);
     metrics
         .chain(verification_metrics(node, key_management))
+        .chain(early_unwrap_metrics(&Arc::new(key_management.early.clone())))
         .chain(replication_metrics(node))
         .chain(limits::all(node, audit_log))
         .collect()
@@ -117,6 +119,20 @@ fn key_metrics(keys: &Arc<Keys>) -> [ObservedMetric; 5] {
         }),
         gauge("kms_circuit_open", "1 if the KMS circuit breaker is open, else 0", keys, |keys| {
             Some(i64::from(!keys.is_reachable()))
+        }),
+    ]
+}
+
+fn early_unwrap_metrics(early: &Arc<Option<Arc<EarlyUnwrapper>>>) -> [ObservedMetric; 3] {
+    [
+        counter("early_unwraps", "Data keys unwrapped before a read needed them", early, |early| {
+            early.as_ref().map_or(0, |early| early.stats().unwrapped)
+        }),
+        counter("early_unwrap_failures", "Early unwraps that the KMS failed or refused", early, |early| {
+            early.as_ref().map_or(0, |early| early.stats().failed)
+        }),
+        gauge("early_unwraps_waiting", "Secrets that wait for an early unwrap", early, |early| {
+            Some(signed(early.as_ref().map_or(0, |early| early.stats().waiting)))
         }),
     ]
 }

@@ -28,6 +28,7 @@ use hyperion_vault_app_operations::cluster_time::settle::SettleTime;
 use hyperion_vault_app_operations::grant_check::GrantCheck;
 use hyperion_vault_app_operations::keys::branch_loader::BranchKeyLoader;
 use hyperion_vault_app_operations::keys::conversion::{ConversionTimer, KeyConversion};
+use hyperion_vault_app_operations::keys::early::{KeyFollower, StartupKeys};
 use hyperion_vault_app_operations::keys::kms_probe::KmsProbe;
 use hyperion_vault_app_operations::keys::recovery_backfill::{BackfillTimer, RecoveryBackfill};
 use hyperion_vault_app_operations::keys::replacement::{KeyReplacement, KeyUpkeep};
@@ -81,6 +82,7 @@ impl Components {
         audit_anchor: &Arc<AuditAnchor>,
         stop: &CancellationToken,
     ) -> Supervisor {
+        let access_record = self.access_record(settings);
         let Settings { workers: settings, backup, .. } = settings;
         let sleep_max = Duration::from_secs(settings.rotation_poll.get());
         let mut workers = Supervisor::new(Arc::clone(&self.replica), sleep_max, stop.clone())
@@ -108,6 +110,11 @@ impl Components {
             request_ids: self.request_ids.clone(),
         });
         self.run_key_workers(&mut workers, settings, stop);
+        if let Some(early) = &self.keys.early {
+            let mounts = Arc::clone(&self.secret_mounts);
+            workers.run(KeyFollower::new(Arc::clone(early), stop.clone()));
+            workers.run(StartupKeys::new(Arc::clone(early), access_record, mounts, stop.clone()));
+        }
         workers.run(self.grant_check());
         workers.run(self.notifier());
         workers.run(EngineWorker::new(Arc::clone(&self.engines), stop.clone()));

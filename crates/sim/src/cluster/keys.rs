@@ -8,6 +8,7 @@ use hyperion_vault_app::keys::envelope::Envelopes;
 use hyperion_vault_app::keys::master_move::KeyMove;
 use hyperion_vault_app::ports::Peers;
 use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_app_operations::keys::early::EarlyUnwrapper;
 use hyperion_vault_kms::{
     CacheConfig, CachingKeyProvider, CallResult, KeyProvider, KeyRing, KmsObserver, KmsRetryConfig,
     Operation, RetryingKeyProvider,
@@ -22,6 +23,8 @@ const RETRIES: KmsRetryConfig = KmsRetryConfig { retries_max: 5 };
 pub(super) struct KeySettings {
     pub(super) endpoint: Endpoint,
     pub(super) uses_branch_keys: bool,
+    /// `None` draws the limits.
+    pub(super) cache: Option<CacheConfig>,
 }
 
 pub(super) struct Keys {
@@ -30,6 +33,7 @@ pub(super) struct Keys {
     /// Its maintenance must run as a task of the node.
     pub(super) cached: Arc<CachingKeyProvider<Arc<KeyRing>>>,
     pub(super) cache_ttl: Duration,
+    pub(super) early: Option<Arc<EarlyUnwrapper>>,
     /// Unwraps any stored key through the cache.
     pub(super) for_requests: Arc<BranchKeyProvider>,
     /// Unwraps any stored key, and caches only the branch keys.
@@ -49,11 +53,11 @@ impl Keys {
             RetryingKeyProvider::new(settings.endpoint, RETRIES, random.clone(), Arc::new(NoMetrics));
         let ring = Arc::new(KeyRing::new(Arc::new(backend), Vec::new()));
         // Mostly small limits, so that a run of seconds includes refreshes, expiry and eviction.
-        let config = CacheConfig {
+        let config = settings.cache.unwrap_or_else(|| CacheConfig {
             ttl: Duration::from_secs(random.pick(&[0, 2, 5, 300])),
             outage_ttl: Duration::from_secs(random.pick(&[0, 0, 10])),
             entries_max: random.pick(&[8, 100_000]),
-        };
+        });
         let cached = Arc::new(CachingKeyProvider::new(ring.clone(), config));
         let with_branch_keys = |direct: Arc<dyn KeyProvider>| {
             Arc::new(BranchKeyProvider::new(replica.clone(), direct, cached.clone()))
@@ -64,6 +68,7 @@ impl Keys {
             key_move: Arc::new(KeyMove::new(replica.clone(), ring.clone(), peers)),
             uses_branch_keys: settings.uses_branch_keys,
             cache_ttl: config.ttl,
+            early: EarlyUnwrapper::new(replica.clone(), cached.clone()).map(Arc::new),
             cached,
             ring,
         }
@@ -72,6 +77,7 @@ impl Keys {
     pub(super) fn envelopes(&self, keys: &Arc<BranchKeyProvider>, random: &Arc<Random>) -> Envelopes {
         Envelopes::new(keys.clone(), random.clone())
             .with_key_move(Some(self.key_move.clone()))
+            .with_secrets_in_use(self.early.as_ref().map(|early| early.in_use()))
             .with_branch_keys(self.uses_branch_keys.then(|| keys.clone()))
     }
 }

@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_kms::CacheConfig;
 use hyperion_vault_raft::{DataDirError, Fault, Node, NodeConfig, RANDOM_ID_BYTES, RandomIds, StartError};
 use parking_lot::Mutex;
 use tokio::time::sleep;
@@ -26,6 +27,8 @@ pub(crate) struct Machine {
     pub(crate) clock: Arc<WallClock>,
     /// `VAULT_KMS_BRANCH_KEYS` for the next start. `None` draws it at each start.
     pub(crate) branch_keys: Mutex<Option<bool>>,
+    /// The limits of the key cache for the next start. `None` draws them at each start.
+    pub(crate) key_cache: Mutex<Option<CacheConfig>>,
     world: Arc<World>,
     database: Arc<DatabaseServer>,
     aws: Arc<AwsAccount>,
@@ -48,6 +51,7 @@ impl Machine {
             drive: Arc::default(),
             clock: Arc::new(WallClock::new()),
             branch_keys: Mutex::new(Some(false)),
+            key_cache: Mutex::default(),
             world: Arc::clone(world),
             database: Arc::clone(database),
             aws: Arc::clone(aws),
@@ -133,7 +137,8 @@ impl Machine {
             ));
         }
         let uses_branch_keys = self.branch_keys.lock().unwrap_or_else(|| self.world.random.percent(50));
-        let keys = KeySettings { endpoint: self.kms.endpoint(self.id), uses_branch_keys };
+        let cache = *self.key_cache.lock();
+        let keys = KeySettings { endpoint: self.kms.endpoint(self.id), uses_branch_keys, cache };
         let (server, tasks) = Server::new(
             self.world.clone(),
             node,

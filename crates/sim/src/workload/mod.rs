@@ -28,9 +28,10 @@ mod wrong_clock;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use hyperion_vault_api::backup::BACKUP_MEDIA_TYPE;
 use parking_lot::Mutex;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use self::client::{Client, Request};
@@ -196,17 +197,12 @@ impl Workload {
     /// Takes one backup and restores it a few seconds later, while the clients continue.
     pub(crate) async fn back_up_and_restore(self: Arc<Self>, until: Instant) {
         let random = &self.client.cluster.world.random;
-        let backup = Request { uses_blocking_pool: true, ..Request::new("backup", "GET /v1/backup", &[200]) };
+        let backup = backup_request();
         while Instant::now() < until {
             sleep(random.millis(500..3_000)).await;
             let (taken, Some(file)) = self.client.send(&backup).await else { continue };
             sleep(random.millis(500..4_000)).await;
-            let restore = Request {
-                body: file.body,
-                media_type: BACKUP_MEDIA_TYPE,
-                uses_blocking_pool: true,
-                ..Request::new("restore", "POST /v1/restore", &[204, 400, 409])
-            };
+            let restore = restore_request(file.body);
             // A clock jump can make the leader abandon the restore.
             let (restored, response) = self.client.send(&restore).await;
             // A node that the KMS refuses cannot authenticate the backup. Nothing else may make it invalid.
@@ -222,6 +218,28 @@ impl Workload {
             }
             return;
         }
+    }
+
+    pub(crate) async fn back_up(&self) -> Result<Bytes, String> {
+        let response = self.client.send_to(&self.client.cluster.likely_leader(), &backup_request()).await;
+        Ok(response.ok_or("the backup failed")?.body)
+    }
+
+    pub(crate) async fn restore(&self, file: Bytes) -> Result<(), String> {
+        let response =
+            self.client.send_to(&self.client.cluster.likely_leader(), &restore_request(file)).await;
+        response
+            .filter(|response| response.is_success())
+            .map(drop)
+            .ok_or_else(|| "the restore failed".to_owned())
+    }
+
+    /// Sends a request that must succeed unless the node is unavailable. `null` stands for no body.
+    pub(crate) async fn call(&self, machine: &Machine, line: &str, body: Value) -> Option<Value> {
+        let request = Request::new("call", line, &[200, 201, 202, 204]);
+        let request = if body.is_null() { request } else { request.json(body) };
+        let response = self.client.send_to(machine, &request).await?;
+        Some(serde_json::from_slice(&response.body).unwrap_or_default())
     }
 
     /// Writes enough data to make the log span segments.
@@ -273,5 +291,18 @@ impl Workload {
         self.secrets.verify(&self.client, &shared).await?;
         notifications::verify(&self.client, &self.secrets.acknowledged(), restore).await?;
         self.watcher.verify(&self.client, &self.secrets.acknowledged(), restore.as_slice().len()).await
+    }
+}
+
+fn backup_request() -> Request {
+    Request { uses_blocking_pool: true, ..Request::new("backup", "GET /v1/backup", &[200]) }
+}
+
+fn restore_request(file: Bytes) -> Request {
+    Request {
+        body: file,
+        media_type: BACKUP_MEDIA_TYPE,
+        uses_blocking_pool: true,
+        ..Request::new("restore", "POST /v1/restore", &[204, 400, 409])
     }
 }

@@ -57,6 +57,8 @@ struct State {
     latency_ms_max: u64,
     /// The latest fault of each node, and when it ends.
     faults: BTreeMap<u64, (KmsFault, Instant)>,
+    /// Every request to unwrap, with its node.
+    unwraps: Vec<(u64, EncryptionContext, Instant)>,
 }
 
 impl Kms {
@@ -82,6 +84,13 @@ impl Kms {
 
     pub(crate) fn heal(&self, node_id: u64) {
         self.state.lock().faults.remove(&node_id);
+    }
+
+    /// Returns when the node has asked to unwrap a key with this context, whatever the outcome.
+    pub(crate) fn unwraps(&self, node_id: u64, context: &EncryptionContext) -> Vec<Instant> {
+        let state = self.state.lock();
+        let own = state.unwraps.iter().filter(|(node, asked, _)| *node == node_id && asked == context);
+        own.map(|(_, _, at)| *at).collect()
     }
 
     pub(crate) fn rotate(&self) {
@@ -187,7 +196,10 @@ impl KeyProvider for Endpoint {
         wrapped: &'a WrappedDataKey,
         context: &'a EncryptionContext,
     ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
-        Box::pin(async move { self.call(|kms| kms.unwrap(wrapped, context)).await })
+        Box::pin(async move {
+            self.kms.state.lock().unwraps.push((self.node_id, context.clone(), Instant::now()));
+            self.call(|kms| kms.unwrap(wrapped, context)).await
+        })
     }
 
     fn rewrap_data_key<'a>(
@@ -241,6 +253,10 @@ impl Backend for Endpoint {
         context: &'a EncryptionContext,
     ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
         Box::pin(async move { self.call(|kms| Ok(kms.wrap(key, context))).await })
+    }
+
+    fn has_spare_capacity(&self) -> bool {
+        true
     }
 
     fn permission(&self, _: Operation) -> &'static str {

@@ -61,7 +61,8 @@ impl MountKey {
             return Err(if is_purged { Refusal::MountNotFound.into() } else { unusable(mount) });
         };
         drop(view);
-        MountKey::open(envelopes, secret, &version.sealed).await?.ok_or_else(|| unusable(mount))
+        let payload = envelopes.serve(&secret, VersionNumber::FIRST, &version.sealed).await?;
+        MountKey::parse(secret, payload).ok_or_else(|| unusable(mount))
     }
 
     /// Returns `None` if the value is not a mount key.
@@ -70,19 +71,21 @@ impl MountKey {
         secret: Secret,
         sealed: &SealedVersion,
     ) -> Result<Option<MountKey>, AppError> {
-        let SecretPayload::Opaque(stored) = envelopes.open(&secret, VersionNumber::FIRST, sealed).await?
-        else {
-            return Ok(None);
-        };
+        let payload = envelopes.open(&secret, VersionNumber::FIRST, sealed).await?;
+        Ok(MountKey::parse(secret, payload))
+    }
+
+    fn parse(secret: Secret, payload: SecretPayload) -> Option<MountKey> {
+        let SecretPayload::Opaque(stored) = payload else { return None };
         let (phase, current, other) = match stored.expose().as_chunks::<KEY_BYTES>() {
             ([key], []) => (MountPhase::Settled, key, None),
             ([old, new], [ANNOUNCED]) => (MountPhase::Announced, old, Some(new)),
             ([old, new], [REPLACING]) => (MountPhase::Replacing, new, Some(old)),
-            _ => return Ok(None),
+            _ => return None,
         };
         let current = RowKey::from_bytes(current);
         let other = other.and_then(|other| RowKey::from_bytes(other));
-        Ok(current.map(|current| MountKey { secret, phase, current, other, stored }))
+        current.map(|current| MountKey { secret, phase, current, other, stored })
     }
 
     /// Returns the stored form of the next phase. A settled key gets a random successor.

@@ -170,3 +170,9 @@ pub const DEK_CACHE_OUTAGE_TTL_SECS: Setting = Setting {
     default: Default::Is("0"),
     doc: "How much longer a data key stays cached while the KMS is unavailable, in seconds.",
 };
+pub const DEK_CACHE_UNWRAP_EARLY: Setting = Setting {
+    name: "VAULT_DEK_CACHE_UNWRAP_EARLY",
+    values: FLAG,
+    default: Default::Is("true"),
+    doc: "Whether the node unwraps the data keys of the secrets in use after they change and after it starts, before a read needs them.",
+};
