@@ -3,7 +3,6 @@
 
 mod contender;
 
-use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
@@ -15,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use crate::aim::{Verdict, p50_us, per_second};
 use crate::deployment::{FOLDER, secret};
 use crate::peers::Product;
-use crate::process::{Usage, wait_until_idle};
+use crate::process::Usage;
 use crate::report::{Measurement, Part};
 use crate::rounds::{Case, Metrics, Row, Schedule, measure, warm_up};
 use crate::servers::{Environment, Tls};
@@ -27,9 +26,12 @@ const REQUESTS: u32 = 300;
 const BRANCH_KEY_CALLS_MAX: f64 = 5.0;
 /// Short, so that an outage can outlast it.
 const OUTAGE_CACHE_TTL: Duration = Duration::from_secs(5);
+const OUTAGE_REQUESTS: u32 = 100;
 const OUTAGE_CONCURRENCY: usize = 16;
 
-const FIRST_READ: &str = "first read, 1";
+const READ_AFTER_RESTART: &str = "first read after a restart, in use, 1";
+const READ_AFTER_CHANGE: &str = "first read after a change, in use, 1";
+const FIRST_READ: &str = "first read, never read before, 1";
 const SINGLE_UPDATE: &str = "update, 1";
 const READ: &str = "read, 64";
 const UPDATE: &str = "update, 64";
@@ -56,36 +58,45 @@ pub(crate) async fn run(
     Ok(Part::new("key modes, KMS 10 ms away", rows, aims).with(facts))
 }
 
-/// Restarts each server in every round, and times its first reads and then its updates. Also returns the KMS calls.
+/// Restarts each server in every round, and times its first reads and its updates. Also returns the KMS calls.
 async fn one_connection(
     all: &mut [Contender],
     environment: &Environment,
     schedule: Schedule,
 ) -> anyhow::Result<(Vec<Row>, Vec<Measurement>)> {
-    let works = [(FIRST_READ, None), (SINGLE_UPDATE, Some(secret()))];
-    let names = all.iter().flat_map(|contender| works.iter().map(|(work, _)| contender.subject.label(work)));
+    let works = [READ_AFTER_RESTART, FIRST_READ, SINGLE_UPDATE, READ_AFTER_CHANGE];
+    let names = all.iter().flat_map(|contender| works.iter().map(|work| contender.subject.label(work)));
     let mut results: Vec<_> = names.map(|name| (Row { name, rounds: Vec::new() }, 0)).collect();
-    for _ in 0..schedule.rounds {
+    let update = secret();
+    for round in 0..schedule.rounds {
+        let unread = format!("{FOLDER}unread-{round}/");
         for (contender, results) in all.iter_mut().zip(results.chunks_mut(works.len())) {
+            contender.subject.fill(&unread, REQUESTS).await?;
+            // Puts the secrets in use.
+            time_requests(contender, FOLDER, None).await?;
             contender.restart(environment, &[]).await?;
-            for ((_, body), (row, calls_max)) in works.iter().zip(results) {
+            for (work, (row, calls_max)) in works.into_iter().zip(results) {
+                let folder = if work == FIRST_READ { unread.as_str() } else { FOLDER };
+                let body = (work == SINGLE_UPDATE).then_some(&update);
                 let before = contender.kms_calls();
-                row.rounds.push(time_requests(contender, body.as_ref()).await?);
+                row.rounds.push(time_requests(contender, folder, body).await?);
                 *calls_max = (contender.kms_calls() - before).max(*calls_max);
+                if body.is_some() {
+                    contender.settle().await?;
+                }
             }
-            wait_until_idle(&contender.subject.pids).await?;
         }
     }
     let facts = results.iter().map(|(row, calls)| calls_fact(&row.name, *calls)).collect::<Result<_, _>>()?;
     Ok((results.into_iter().map(|(row, _)| row).collect(), facts))
 }
 
-async fn time_requests(contender: &Contender, body: Option<&Value>) -> anyhow::Result<Metrics> {
+async fn time_requests(contender: &Contender, folder: &str, body: Option<&Value>) -> anyhow::Result<Metrics> {
     let before = Usage::read(&contender.subject.pids)?;
     let mut times_us = Vec::new();
     for number in 0..REQUESTS {
         let started = Instant::now();
-        contender.request(number, body).await?;
+        contender.request(folder, number, body).await?;
         times_us.push(started.elapsed().as_secs_f64() * 1e6);
     }
     times_us.sort_unstable_by(f64::total_cmp);
@@ -119,34 +130,33 @@ async fn many_connections(
 
 /// Returns the share of requests that succeed once an outage has outlasted the cache's normal TTL.
 async fn outage(contender: &mut Contender, environment: &Environment) -> anyhow::Result<Vec<Measurement>> {
-    let served = 0..REQUESTS / 3;
-    let others = served.end..REQUESTS;
+    let unread = format!("{FOLDER}unread-outage/");
+    contender.subject.fill(&unread, OUTAGE_REQUESTS).await?;
     contender
         .restart(environment, &[("VAULT_DEK_CACHE_TTL_SECS", OUTAGE_CACHE_TTL.as_secs().to_string())])
         .await?;
-    successes(contender, served.clone(), None).await;
+    successes(contender, FOLDER, None).await;
     contender.kms.as_ref().context("the server has no KMS")?.begin_outage();
     sleep(OUTAGE_CACHE_TTL * 2).await;
     let mut facts = Vec::new();
-    for (work, numbers, body) in [
-        ("outage, reads of secrets served before", served, None),
-        ("outage, first reads", others.clone(), None),
-        ("outage, updates", others, Some(secret())),
+    for (work, folder, body) in [
+        ("outage, reads of secrets served before", FOLDER, None),
+        ("outage, first reads", unread.as_str(), None),
+        ("outage, updates", unread.as_str(), Some(secret())),
     ] {
-        let value = successes(contender, numbers, body.as_ref()).await;
+        let value = successes(contender, folder, body.as_ref()).await;
         facts.push(Measurement { what: contender.subject.label(work), value, unit: "% succeed" });
     }
     Ok(facts)
 }
 
 /// Returns a percentage.
-async fn successes(contender: &Contender, numbers: Range<u32>, body: Option<&Value>) -> f64 {
-    let total = f64::from(numbers.end - numbers.start);
-    let requests = stream::iter(numbers).map(|number| contender.request(number, body));
+async fn successes(contender: &Contender, folder: &str, body: Option<&Value>) -> f64 {
+    let requests = stream::iter(0..OUTAGE_REQUESTS).map(|number| contender.request(folder, number, body));
     let succeeded = requests
         .buffer_unordered(OUTAGE_CONCURRENCY)
         .fold(0, async |sum, result| sum + u32::from(result.is_ok()));
-    100.0 * f64::from(succeeded.await) / total
+    100.0 * f64::from(succeeded.await) / f64::from(OUTAGE_REQUESTS)
 }
 
 fn calls_fact(name: &str, calls: u64) -> anyhow::Result<Measurement> {
@@ -154,13 +164,17 @@ fn calls_fact(name: &str, calls: u64) -> anyhow::Result<Measurement> {
 }
 
 fn aims(all: &[Contender; 4], rows: &[Row], facts: &[Measurement]) -> anyhow::Result<Vec<Verdict>> {
-    let [local, _, branch, peer] = all.each_ref().map(|contender| &contender.subject);
+    let [local, direct, branch, peer] = all.each_ref().map(|contender| &contender.subject);
     // A missing fact yields NaN, which fails every target.
     let facts_of = |work| {
         let label = branch.label(work);
         facts.iter().filter(move |fact| fact.what.starts_with(&label)).map(|fact| fact.value)
     };
     let mut aims = Vec::new();
+    for work in [READ_AFTER_RESTART, READ_AFTER_CHANGE] {
+        let ratio = direct.row(rows, work)?.median(p50_us) / peer.row(rows, work)?.median(p50_us);
+        aims.push(Verdict::at_most(&format!("{}: time / {}", direct.label(work), peer.name), ratio, 0.5));
+    }
     for work in [FIRST_READ, SINGLE_UPDATE] {
         let label = branch.label(work);
         let ratio = branch.row(rows, work)?.median(p50_us) / peer.row(rows, work)?.median(p50_us);

@@ -3,14 +3,20 @@
 use std::time::Duration;
 
 use serde_json::Value;
+use tokio::time::sleep;
 
-use crate::deployment::{FOLDER, Subject};
+use crate::deployment::Subject;
 use crate::peers::{Peer, Product};
 use crate::process::wait_until_idle;
 use crate::servers::{Environment, Tls, Vault};
 use crate::slow_kms::SlowKms;
 
 const KMS_LATENCY: Duration = Duration::from_millis(10);
+/// Longer than a starting server takes to begin unwrapping.
+const QUIET_PERIOD: Duration = Duration::from_secs(3);
+const QUIET_PERIODS_MAX: u32 = 40;
+/// Allows for the server's periodic checks of the KMS.
+const QUIET_CALLS_MAX: u64 = 5;
 
 pub(super) struct Contender {
     pub(super) subject: Subject,
@@ -80,13 +86,30 @@ impl Contender {
                 peer.pids()?
             }
         };
+        self.settle().await
+    }
+
+    /// Waits until the server is idle and has unwrapped what it unwraps by itself, and then connects.
+    pub(super) async fn settle(&self) -> anyhow::Result<()> {
         wait_until_idle(&self.subject.pids).await?;
-        self.subject.app.read("auth/token/lookup-self").await
+        for _ in 0..QUIET_PERIODS_MAX {
+            let before = self.kms_calls();
+            sleep(QUIET_PERIOD).await;
+            if self.kms_calls() - before <= QUIET_CALLS_MAX {
+                return self.subject.app.read("auth/token/lookup-self").await;
+            }
+        }
+        anyhow::bail!("{} keeps calling the KMS without any request", self.subject.name)
     }
 
     /// Updates a numbered secret with `body`, or reads it if there is none.
-    pub(super) async fn request(&self, number: u32, body: Option<&Value>) -> anyhow::Result<()> {
-        let path = format!("{FOLDER}{number}");
+    pub(super) async fn request(
+        &self,
+        folder: &str,
+        number: u32,
+        body: Option<&Value>,
+    ) -> anyhow::Result<()> {
+        let path = format!("{folder}{number}");
         match body {
             Some(body) => self.subject.app.post(&path, body).await.map(drop),
             None => self.subject.app.read(&path).await,
