@@ -59,6 +59,8 @@ enum Progress {
     /// The task failed, although its outside system works.
     Unfinished,
     Failed,
+    /// Nothing was done, because the task must take its turn in this lane.
+    Transferred(Lane),
 }
 
 pub struct EngineWorker {
@@ -240,6 +242,7 @@ impl EngineWorker {
         let mut failure = Progress::Failed;
         let attempt = AssertUnwindSafe(self.attempt(&task, &mut audit, &mut failure)).catch_unwind();
         let error = match timeout(TASK_TIMEOUT, attempt).await {
+            Ok(Ok(Ok(progress @ Progress::Transferred(_)))) => return (task, progress),
             Ok(Ok(Ok(progress))) => {
                 // An engine postpones a deadline that failed, so its immediate retry succeeds without doing anything.
                 if item.table == LEASES.id || task.failures == 0 {
@@ -285,7 +288,10 @@ impl EngineWorker {
         audit.set_mount(Some(&mount.path));
         let host = MountHost::open(engines, &mount, None, audit).await?;
         match item.table {
-            table if table != LEASES.id => handle_deadline(&host, item).await.map(|()| Progress::Done),
+            table if table != LEASES.id => match connection_lane(&host, item) {
+                Some(lane) if !task.is_in(&lane) => Ok(Progress::Transferred(lane)),
+                Some(_) | None => handle_deadline(&host, item).await.map(|()| Progress::Done),
+            },
             _ if engines.is_paused()? => Ok(Progress::Done),
             _ => {
                 let is_settled = host.revoke_if_due(&item.key, has_waited).await;
@@ -307,7 +313,7 @@ impl EngineWorker {
             tokio::select! {
                 biased;
                 () = term.cancelled() => break,
-                Some((task, progress)) = next_finished(&mut running) => reschedule(&mut self.schedule(), task, &progress),
+                Some((task, progress)) = next_finished(&mut running) => reschedule(&mut self.schedule(), task, progress),
                 () = self.queued.notified() => {}
             }
         }
@@ -318,7 +324,7 @@ impl EngineWorker {
     }
 }
 
-fn reschedule(schedule: &mut Schedule, task: Task, progress: &Progress) {
+fn reschedule(schedule: &mut Schedule, task: Task, progress: Progress) {
     let now = Instant::now();
     let settled_at = task.added_at + SETUP_WAIT;
     match progress {
@@ -326,6 +332,7 @@ fn reschedule(schedule: &mut Schedule, task: Task, progress: &Progress) {
         Progress::Unsettled => schedule.repeat(task, settled_at),
         Progress::Unfinished => schedule.postpone(task, now),
         Progress::Failed => schedule.finish(task, false, now),
+        Progress::Transferred(lane) => schedule.transfer(task, lane),
     }
 }
 
@@ -338,6 +345,13 @@ async fn next_finished<F: Future + Unpin>(running: &mut Vec<F>) -> Option<F::Out
     let (output, index, _) = select_all(running.iter_mut()).await;
     drop(running.remove(index));
     Some(output)
+}
+
+/// Returns `None` for a row that needs no connection. A row that is gone or damaged is left to its handler.
+fn connection_lane(host: &MountHost<'_>, item: &Item) -> Option<Lane> {
+    let service = host.engine.outside_service()?;
+    let table = service.credentials().iter().map(|it| it.table).find(|table| table.id == item.table)?;
+    Some(Lane::Connection { mount: item.mount, name: service.connection_of(host, table, &item.key).ok()? })
 }
 
 async fn handle_deadline(host: &MountHost<'_>, item: &Item) -> Result<(), AppError> {

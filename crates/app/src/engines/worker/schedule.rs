@@ -15,7 +15,6 @@ const LANE_ITEMS_MAX: usize = ITEMS_MAX / 2;
 /// More than a lane finishes between two scans. A backlog then takes little memory, however large it is.
 const LANE_FRESH_ITEMS_MAX: usize = 4_096;
 const RESOURCE_RUNNING_MAX: usize = 4;
-/// The rows of one mount may depend on different systems, of which some may hang.
 const DEADLINES_RUNNING_MAX: usize = 32;
 const ITEM_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 const RESOURCE_BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(5));
@@ -31,13 +30,12 @@ pub(super) struct Item {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Lane {
     /// Leases that depend on one resource. While it fails, it is probed with one lease at a time.
-    Leases {
-        mount: [u8; 16],
-        resource: String,
-    },
-    Deadlines {
-        mount: [u8; 16],
-    },
+    Leases { mount: [u8; 16], resource: String },
+    /// The other rows of a mount. Only its encrypted value says which connection a row needs, so a row that needs one
+    /// moves on when its task has found that out.
+    Deadlines { mount: [u8; 16] },
+    /// Rows whose work goes through one connection, such as static roles.
+    Connection { mount: [u8; 16], name: String },
 }
 
 pub(super) struct Task {
@@ -54,10 +52,14 @@ impl Task {
     pub(super) fn work(&self) -> String {
         match &self.lane {
             Lane::Leases { mount, resource } => format!("leases {} {resource}", u128::from_be_bytes(*mount)),
-            Lane::Deadlines { mount } => {
+            Lane::Deadlines { mount } | Lane::Connection { mount, .. } => {
                 format!("deadline {} {}", u128::from_be_bytes(*mount), self.item.key)
             }
         }
+    }
+
+    pub(super) fn is_in(&self, lane: &Lane) -> bool {
+        self.lane == *lane
     }
 }
 
@@ -84,6 +86,7 @@ impl Queue {
     fn is_ready(&self, lane: &Lane, now: Instant) -> bool {
         let has_capacity = match lane {
             Lane::Deadlines { .. } => self.running < DEADLINES_RUNNING_MAX,
+            Lane::Connection { .. } => self.running < RESOURCE_RUNNING_MAX,
             Lane::Leases { .. } if self.failures == 0 || (self.is_reachable && !self.fresh.is_empty()) => {
                 self.running < RESOURCE_RUNNING_MAX
             }
@@ -140,8 +143,7 @@ impl Schedule {
         }
     }
 
-    /// Returns the next task that may run. The caller must pass it to [`Schedule::finish`] or
-    /// [`Schedule::repeat`].
+    /// Returns the next task that may run. The caller must hand it back, for example to [`Schedule::finish`].
     pub(super) fn start(&mut self, now: Instant) -> Option<Task> {
         if self.running >= RUNNING_MAX {
             return None;
@@ -171,6 +173,22 @@ impl Schedule {
         queue.failures = 0;
         self.running -= 1;
         queue.retries.insert((at, task.item), task.failures);
+    }
+
+    /// Queues a task that has done nothing in another lane.
+    pub(super) fn transfer(&mut self, task: Task, lane: Lane) {
+        let Some(queue) = self.lanes.get_mut(&task.lane) else { return };
+        queue.release(&task);
+        self.running -= 1;
+        if queue.len() == 0 {
+            self.lanes.remove(&task.lane);
+        }
+        let queue = self.lanes.entry(lane).or_default();
+        if queue.len() < LANE_ITEMS_MAX {
+            queue.fresh.push_back(task.item);
+        } else {
+            self.items.remove(&task.item);
+        }
     }
 
     /// Finishes a task that failed although its resource works.
@@ -247,6 +265,27 @@ mod tests {
         assert!((100..=125).contains(&probes), "{probes}");
         assert_eq!(run(&mut schedule, &mut now, 60, |_| true).len(), 1_000);
         assert!(schedule.items.is_empty() && schedule.lanes.is_empty());
+    }
+
+    /// Regression test: the static roles of a database that hung took all tasks of their mount.
+    #[test]
+    fn hung_connection_delays_no_other_of_its_mount() {
+        let mut schedule = Schedule::default();
+        let mount = [0; 16];
+        for key in (0..500).map(|number| format!("hung/{number}")).chain(["live/0".to_owned()]) {
+            schedule.add(Lane::Deadlines { mount }, Item { mount, table: 1, key });
+        }
+        let mut running = Vec::new();
+        while let Some(task) = schedule.start(Instant::now()) {
+            let lane = Lane::Connection { mount, name: task.item.key[..4].to_owned() };
+            if task.is_in(&lane) {
+                running.push(task.item.key.clone())
+            } else {
+                schedule.transfer(task, lane)
+            }
+        }
+        assert_eq!(running, ["hung/0", "hung/1", "hung/2", "hung/3", "live/0"]);
+        assert_eq!((schedule.items.len(), schedule.lanes.len()), (501, 2));
     }
 
     #[test]

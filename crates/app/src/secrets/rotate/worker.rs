@@ -2,6 +2,7 @@
 
 mod attempts;
 mod failing_secrets;
+mod queue;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -145,6 +145,27 @@ async fn unresponsive_database_does_not_block_other_rotations() {
     accepting.abort();
 }
 
+/// Regression test: the attempts at a database that hung went first, 16 at a time and for three seconds each.
+#[tokio::test]
+async fn unresponsive_database_delays_no_other_database() {
+    const SILENT: usize = 64;
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let host = silent.local_addr().unwrap().to_string();
+    let (server, vault) = (super::server(), Vault::start(&[]));
+    vault.expect(Method::POST, "/v1/secrets", super::secret(&server, 86_400), 201).await;
+    let hung = (0..SILENT).map(|number| {
+        let target = json!({"type": "postgres", "hosts": [host], "database": format!("db{number}"), "sslmode": "disable"});
+        json!({"name": format!("hung/{number}"), "kind": "automatic", "username": "app", "password": "first",
+               "rotation_interval_secs": 1, "target": target})
+    });
+    create_all(&vault, hung).await;
+    sleep(Duration::from_millis(1_100)).await;
+    vault.expect(Method::POST, "/v1/secrets/db/app/rotate", Value::Null, 200).await;
+    let listed = vault.expect(Method::GET, "/v1/secrets?prefix=hung/", Value::Null, 200).await;
+    let failed = listed.as_array().unwrap().iter().filter(|secret| secret["rotation"]["state"] == "failing");
+    assert!(failed.count() < SILENT / 2, "the rotation waited for the attempts at the other database");
+}
+
 async fn create_all(vault: &Vault, bodies: impl Iterator<Item = Value>) {
     let created = stream::iter(bodies).map(|body| vault.expect(Method::POST, "/v1/secrets", body, 201));
     created.buffer_unordered(16).collect::<Vec<_>>().await;
