@@ -10,6 +10,8 @@ use crate::time::{Seconds, Timestamp};
 
 /// The first feature level with [`RotationFault::PasswordRefused`] and plaintext PostgreSQL targets.
 pub const PASSWORD_RULES_SINCE: u32 = 16;
+/// The first feature level at which a rotation can discard its pending password after any fault.
+pub const DISCARDED_PASSWORDS_SINCE: u32 = 18;
 
 /// An invalid rotation setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -32,6 +34,7 @@ pub struct RotationProgress {
     /// Set while the next version is stored but not yet current. Its password may already be applied.
     #[n(0)]
     pub pending: Option<PendingVersion>,
+    /// Cleared when a new password replaces the pending one.
     #[n(1)]
     pub last_attempt_at: Option<Timestamp>,
     /// Cause of the last failure. Cleared on success.
@@ -62,6 +65,13 @@ impl RotationProgress {
         }
     }
 
+    /// Returns when the last attempt began that may have sent the pending password, unless it is refused or discarded.
+    #[must_use]
+    pub fn sent_at(&self) -> Option<Timestamp> {
+        self.pending.as_ref().filter(|pending| pending.attempts > 0 && !pending.is_refused())?;
+        self.last_attempt_at
+    }
+
     /// Whether the target may already use the pending password. A rejected login rules this out: it happens after the
     /// pending password has been tried and before any change is made.
     #[must_use]
@@ -83,13 +93,13 @@ pub struct PendingVersion {
     /// Deadline of the running attempt. Until then, updates must not replace the version or change the target.
     #[n(2)]
     pub attempt_until: Option<Timestamp>,
-    /// Set if the latest attempt ended with [`RotationFault::PasswordRefused`].
+    /// Set if the latest attempt ended with [`RotationFault::PasswordRefused`], or discarded the password.
     #[n(3)]
     pub refused_at: Option<Timestamp>,
 }
 
 impl PendingVersion {
-    /// Whether the database does not have this password and will not accept it, so that another may replace it.
+    /// Whether the database does not have this password and will never get it, so that another may replace it.
     #[must_use]
     pub fn is_refused(&self) -> bool {
         self.refused_at.is_some()

@@ -18,7 +18,7 @@ pub(crate) async fn start_in_time<T>(
 ) -> Result<T, DatabaseError> {
     if host.now() > began_at.plus(START_WITHIN) {
         let detail = format!("the change could not be sent within {} s", START_WITHIN.get());
-        return Err(DatabaseError { fault: RotationFault::TimedOut, detail });
+        return Err(DatabaseError::new(RotationFault::TimedOut, detail));
     }
     change.await
 }

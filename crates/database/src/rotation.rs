@@ -2,7 +2,8 @@
 //!
 //! An attempt commits the new password as pending, sends it, and then commits the outcome. The first commit also sets a
 //! deadline, at which the leader repeats an interrupted attempt with the same password. Until then both passwords are
-//! stored, and one of them works. A password that the database's policy refuses is replaced.
+//! stored, and one of them works. A password that the database's policy refuses is replaced, and so is one that
+//! PostgreSQL may have logged, once it is certain that the account does not have it.
 
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::target::DatabaseIdentifier;
@@ -10,7 +11,7 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::{CLOCK_SKEW_MAX, EngineError, Exposure, Host, SecretText, Transaction};
 use hyperion_vault_sql::DatabaseError;
 use hyperion_vault_sql::accounts::{Accounts, CALL_SECONDS_MAX, Logins, Statements};
-use hyperion_vault_sql::rotation::{Evidence, is_unchanged, rotate_account};
+use hyperion_vault_sql::rotation::{Evidence, is_in_effect, is_unchanged, rotate_account};
 use serde::{Deserialize, Serialize};
 
 use crate::Context;
@@ -64,7 +65,7 @@ pub(crate) struct Pending {
     pub(crate) retry_at: Timestamp,
     #[serde(default, with = "crate::time")]
     generated_at: Timestamp,
-    /// Whether it has replaced a refused password, and no attempt has begun since.
+    /// Whether it has replaced another, and no attempt has begun since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_unsent: bool,
 }
@@ -74,17 +75,20 @@ enum Attempt {
     First,
     /// The database may already have the pending password.
     Retry,
-    /// The first with a password that has replaced a refused one.
+    /// The first with a password that has replaced another.
     Replacement,
 }
 
 impl Credential {
     /// Returns the time at which the leader must act, given the time of the next scheduled rotation.
     pub(crate) fn deadline(&self, due_at: Option<Timestamp>) -> Option<Timestamp> {
-        match &self.pending {
-            Some(pending) => Some(pending.retry_at.max(self.busy_until)),
-            None => due_at.map(|due_at| due_at.max(self.unsettled_until)),
-        }
+        let Some(pending) = &self.pending else {
+            return due_at.map(|due_at| due_at.max(self.unsettled_until));
+        };
+        let since = due_at.map_or(pending.retry_at, |due_at| due_at.min(pending.retry_at));
+        // Every node reads from the deadline how late a rotation is, so an attempt that begins late leaves it in the past.
+        let began_late = since.plus(ATTEMPT_MAX).plus(ATTEMPT_MAX) <= self.busy_until;
+        Some(if began_late { since } else { since.max(self.busy_until) })
     }
 
     /// Whether the vault has set the password after `since`. A backup from a wrong clock can have dates after `now`.
@@ -174,6 +178,15 @@ impl Credential {
         self.set_password(password, now);
     }
 
+    fn replace_pending(&mut self, host: &dyn Host, policy: &str) -> Result<(), EngineError> {
+        if let Some(pending) = &mut self.pending {
+            pending.password = generate_password(host, policy)?;
+            pending.generated_at = host.now();
+            pending.is_unsent = true;
+        }
+        Ok(())
+    }
+
     fn begin(&mut self, host: &dyn Host, policy: &str, now: Timestamp) -> Result<Attempt, EngineError> {
         self.check_rotatable(now)?;
         let attempt = match self.pending.as_mut().map(|pending| std::mem::take(&mut pending.is_unsent)) {
@@ -221,6 +234,10 @@ pub(crate) async fn rotate<T: Record>(
 ) -> Result<(), EngineError> {
     let host = context.host;
     let accounts = context.accounts()?;
+    // The commit below fails if another attempt begins meanwhile.
+    if is_spent(accounts, record.value.credential(), account, host.now()).await {
+        record.value.credential_mut().replace_pending(host, &account.password_policy)?;
+    }
     let began_at = context.host.now();
     let attempt = record.value.credential_mut().begin(host, &account.password_policy, began_at)?;
     record.save(host, transaction).await?;
@@ -230,6 +247,24 @@ pub(crate) async fn rotate<T: Record>(
     }
     record.save(host, Transaction::default()).await?;
     result
+}
+
+/// Whether the pending password must not be sent again, and the attempt that sent it has certainly failed.
+async fn is_spent(
+    accounts: &dyn Accounts,
+    credential: &Credential,
+    account: &Account,
+    now: Timestamp,
+) -> bool {
+    let Account { logins, username, .. } = account;
+    let is_settled = credential.busy_until.max(credential.unsettled_until) <= now;
+    match &credential.pending {
+        Some(pending) if logins.current.sends_plaintext() && !pending.is_unsent && is_settled => {
+            let password = plaintext(&pending.password);
+            logins.call(|login| is_in_effect(accounts, login, username, &password)).await == Ok(false)
+        }
+        Some(_) | None => false,
+    }
 }
 
 /// Sends the pending password and records the outcome in `credential`.
@@ -261,20 +296,24 @@ async fn apply(
         credential.finish(is_retry, host.now());
         return Ok(());
     };
-    if error.fault.is_unavailability() {
+    let is_sent_once = logins.current.sends_plaintext();
+    if is_sent_once && is_retry {
+        // It only tested the password.
+        return Err(describe(&error, credential));
+    }
+    let is_discarded = is_sent_once && error.is_rolled_back;
+    if error.fault.is_unavailability() && !is_discarded {
         credential.unsettled_until = host.now().plus(Seconds::new(CALL_SECONDS_MAX));
     } else if attempt == Attempt::First
         && is_unchanged(accounts, &logins.current, statements, username, &password, &error).await
     {
         credential.pending = None;
-    } else if error.fault == RotationFault::PasswordRefused
-        && attempt != Attempt::First
-        && credential.unsettled_until <= began_at
-        && let Some(pending) = &mut credential.pending
+    } else if is_discarded
+        || (error.fault == RotationFault::PasswordRefused
+            && attempt != Attempt::First
+            && credential.unsettled_until <= began_at)
     {
-        pending.password = generate_password(host, password_policy)?;
-        pending.generated_at = host.now();
-        pending.is_unsent = true;
+        credential.replace_pending(host, password_policy)?;
     }
     Err(describe(&error, credential))
 }
@@ -304,13 +343,14 @@ pub(crate) async fn load_rotatable<T: Record>(
 }
 
 /// Loads a record whose deadline has passed. Returns `None`, after correcting the deadline, if no rotation is due: a
-/// restore can pair an index row with a newer version.
+/// restore can pair an index row with a newer version. Fails while another attempt may be running.
 pub(crate) async fn load_due<T: Record>(
     host: &dyn Host,
     name: &str,
 ) -> Result<Option<Stored<T>>, EngineError> {
     let Some(mut record) = Stored::<T>::load(host, name)? else { return Ok(None) };
     if record.value.deadline().is_some_and(|at| at <= host.now()) {
+        record.value.credential().check_idle(host.now())?;
         return Ok(Some(record));
     }
     record.save(host, Transaction::default()).await?;

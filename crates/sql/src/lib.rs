@@ -47,12 +47,18 @@ pub struct DatabaseError {
     pub fault: RotationFault,
     /// Details for the log, such as the host and SQLSTATE. Never includes statement or response text.
     pub detail: String,
+    /// Whether the call was a change that certainly had no effect, and cannot have one later.
+    pub is_rolled_back: bool,
 }
 
 impl DatabaseError {
     #[must_use]
     pub fn new(fault: RotationFault, detail: impl Into<String>) -> DatabaseError {
-        DatabaseError { fault, detail: detail.into() }
+        DatabaseError { fault, detail: detail.into(), is_rolled_back: false }
+    }
+
+    fn rolled_back(self) -> DatabaseError {
+        DatabaseError { is_rolled_back: true, ..self }
     }
 
     /// Whether no primary has answered, so that the error says nothing about an account.

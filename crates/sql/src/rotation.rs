@@ -1,8 +1,13 @@
 //! The rotation procedure of rotation targets, static roles and connections' own accounts.
 //!
 //! The caller commits the new password before the first attempt, retries with the same password until an attempt
-//! succeeds, and only then makes it the current one. A crash at any point therefore loses no password. Only after
-//! [`RotationFault::PasswordRefused`] does the caller commit another password in its place.
+//! succeeds, and only then makes it the current one. A crash at any point therefore loses no password. After
+//! [`RotationFault::PasswordRefused`], the caller commits another password in its place.
+//!
+//! PostgreSQL logs the text of a statement that fails. A connection that [sends plaintext](Connection::sends_plaintext)
+//! therefore sends each password only once. The caller replaces it when the attempt [was rolled
+//! back](DatabaseError::is_rolled_back), or when the attempt can no longer take effect and [`is_in_effect`] says that it
+//! has not.
 
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::target::{DatabaseIdentifier, TargetKind};
@@ -39,6 +44,9 @@ pub async fn rotate_account(
     if before == Ok(Verification::Accepted) {
         return Ok(Evidence::Undisputed);
     }
+    if is_retry && connection.sends_plaintext() {
+        return Err(before.err().unwrap_or_else(unsettled));
+    }
     if let Err(error) = passwords.set_password(connection, statements, username, password).await {
         if error.fault == RotationFault::PasswordRefused
             && (is_retry || !is_one_change(connection, statements))
@@ -60,6 +68,12 @@ pub async fn rotate_account(
     let is_built_in = statements.is_empty() && connection.target.kind != TargetKind::PgReplica;
     match passwords.verify_password(connection, username, password).await {
         Ok(Verification::Accepted) => Ok(Evidence::Undisputed),
+        // A refused login would make the caller send the password again with a fallback.
+        Err(error)
+            if error.fault == RotationFault::LoginRefused && is_own && connection.sends_plaintext() =>
+        {
+            Err(DatabaseError { fault: RotationFault::NotProven, ..error })
+        }
         Err(error) if is_own => Err(error),
         Err(_) if statements.is_empty() || statements.mentions_password() => Ok(Evidence::Undisputed),
         Ok(Verification::Refused) if is_built_in && !is_own => Ok(Evidence::LoginRejected),
@@ -67,6 +81,32 @@ pub async fn rotate_account(
             RotationFault::NotProven,
             "login failed immediately after the password change",
         )),
+    }
+}
+
+/// The error of a retry that must neither send its password again nor replace it yet.
+#[must_use]
+pub fn unsettled() -> DatabaseError {
+    DatabaseError::new(RotationFault::TimedOut, "an earlier attempt got no answer, and may still take effect")
+}
+
+/// Finds out whether an attempt with an unknown outcome has set `password`.
+pub async fn is_in_effect(
+    passwords: &dyn Passwords,
+    connection: &Connection,
+    username: &DatabaseIdentifier,
+    password: &Plaintext,
+) -> Result<bool, DatabaseError> {
+    let probe = || passwords.probe_password(connection, username, password);
+    match probe().await {
+        Ok(verification) => Ok(verification == Verification::Accepted),
+        Err(error) if connection.logs_in_as(username) => Err(error),
+        // If the server works and still allows no test, no retry could test this password either. Nobody has received it,
+        // and the connection can set the next one whatever the account has.
+        Err(_) => {
+            passwords.inspect(connection, username).await?;
+            Ok(probe().await == Ok(Verification::Accepted))
+        }
     }
 }
 

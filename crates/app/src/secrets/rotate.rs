@@ -2,6 +2,7 @@
 
 mod accounts;
 mod attempt;
+mod discard;
 mod login_test;
 mod target;
 mod verification;

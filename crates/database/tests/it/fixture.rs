@@ -185,7 +185,7 @@ impl FaultyServers {
         }
         *self.fault.lock() = None;
         if fault == Fault::LostResponse {
-            return Err(DatabaseError { fault: RotationFault::TimedOut, detail: "no response".to_owned() });
+            return Err(DatabaseError::new(RotationFault::TimedOut, "no response"));
         }
         self.crashed.notify_one();
         std::future::pending().await

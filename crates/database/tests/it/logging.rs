@@ -1,9 +1,111 @@
 //! What the engine says about PostgreSQL's log, compared with the log itself.
 
-use hyperion_vault_engine::{OutsideService, PasswordLogging};
-use serde_json::json;
+use std::time::Duration;
 
-use crate::fixture::{CREATE, Fixture};
+use hyperion_vault_engine::Verb::{Read, Write};
+use hyperion_vault_engine::{OutsideService, PasswordLogging};
+use hyperion_vault_fixtures::postgres_server::Server;
+use serde_json::{Value, json};
+
+use crate::fixture::{CREATE, Fault, Fixture, static_role};
+
+/// Settings that the check does not report, and with which the server logs queries and waits.
+const LOG_QUERIES_AND_WAITS: &str = "ALTER ROLE vault SET log_statement = 'none'; \
+     ALTER ROLE vault SET log_lock_waits = on; ALTER ROLE vault SET deadlock_timeout = '100ms'; \
+     ALTER ROLE vault SET session_preload_libraries = 'auto_explain'; \
+     ALTER ROLE vault SET auto_explain.log_min_duration = 0";
+
+async fn sending_plaintext() -> (Fixture, Server) {
+    let (fixture, server) = Fixture::with_postgres().await;
+    fixture.write("config/db", json!({"password_authentication": "password"})).await;
+    (fixture, server)
+}
+
+/// Returns the passwords that the log shows for `role`, oldest first.
+fn logged_passwords(server: &Server, role: &str) -> Vec<String> {
+    let log = server.log();
+    let statement = format!("ALTER ROLE \"{role}\" PASSWORD '");
+    log.split(&statement).skip(1).map(|rest| rest.split('\'').next().unwrap().to_owned()).collect()
+}
+
+/// Regression test: the statement shared its query with a `SELECT`, was logged while it waited, and was repeated after
+/// it had failed.
+#[tokio::test]
+async fn no_logged_password_ever_works() {
+    let (fixture, server) = sending_plaintext().await;
+    server.sql(LOG_QUERIES_AND_WAITS);
+    fixture.write("static-roles/app", static_role("app")).await;
+    for (role, rotation) in [("app", "rotate-role/app"), ("vault", "rotate-root/db")] {
+        fixture.write(rotation, Value::Null).await;
+        assert_eq!(logged_passwords(&server, role), [""; 0]);
+        let held = server.hold(&format!("BEGIN; ALTER ROLE {role} CONNECTION LIMIT 50"));
+        for _ in 0..2 {
+            fixture.expect_error(Write, rotation, Value::Null, "will be retried").await;
+        }
+        drop(held);
+        // Waits for the end of that transaction.
+        server.sql(&format!("ALTER ROLE {role} CONNECTION LIMIT -1"));
+        let (verifier, logged) = (verifier(&server, role), logged_passwords(&server, role));
+        fixture.advance(0).await;
+        assert_ne!(self::verifier(&server, role), verifier, "the retry needs no wait");
+        assert_eq!(logged_passwords(&server, role), logged);
+        assert!(logged.len() == 2 && logged[0] != logged[1], "{logged:?}");
+        assert!(logged.iter().all(|password| !server.can_log_in(role, password)));
+    }
+    assert!(server.can_log_in("app", &fixture.credentials("static-creds/app").await.1));
+    assert!(server.log().contains("Query Text") && !server.log().contains("still waiting"));
+
+    server.sql("CREATE TABLE orders (); ALTER TABLE orders OWNER TO vault");
+    let grant = r#"GRANT SELECT ON orders TO "{{name}}""#;
+    let separate = format!("{CREATE}; {grant}");
+    let joined = format!("DO $$ BEGIN {CREATE}; {grant}; END $$");
+    fixture.write("roles/separate", json!({"db_name": "db", "creation_statements": separate})).await;
+    fixture.write("roles/joined", json!({"db_name": "db", "creation_statements": joined})).await;
+    let held = server.hold("BEGIN; GRANT SELECT ON orders TO app");
+    fixture.expect_error(Read, "creds/joined", Value::Null, "timed out on a lock").await;
+    let release = async {
+        while !server.log().contains("STATEMENT:  GRANT") && !server.log().contains("STATEMENT:   GRANT") {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        drop(held);
+    };
+    let ((name, password), ()) = tokio::join!(fixture.credentials("creds/separate"), release);
+    assert!(server.can_log_in(&name, &password) && !server.log().contains(&password));
+    assert_eq!(server.sql("SELECT count(*) FROM pg_roles WHERE rolname LIKE '%joined%'"), "0");
+}
+
+fn verifier(server: &Server, role: &str) -> String {
+    server.sql(&format!("SELECT rolpassword FROM pg_authid WHERE rolname = '{role}'"))
+}
+
+/// This server logs every statement, so its log shows what was sent.
+#[tokio::test]
+async fn unanswered_password_is_kept_if_in_effect_and_never_sent_again() {
+    let (fixture, server) = sending_plaintext().await;
+    fixture.write("static-roles/app", static_role("app")).await;
+    for (role, rotation) in [("app", "rotate-role/app"), ("vault", "rotate-root/db")] {
+        for fault in [Fault::CrashAfter, Fault::LostResponse] {
+            for is_in_effect in [true, false] {
+                let before = verifier(&server, role);
+                fixture.interrupt(fault, Write, rotation, Value::Null).await;
+                let sent = logged_passwords(&server, role);
+                if !is_in_effect {
+                    server.sql(&format!("ALTER ROLE {role} PASSWORD '{before}'"));
+                }
+                if !is_in_effect && fault == Fault::LostResponse {
+                    fixture.expect_error(Write, rotation, Value::Null, "may still take effect").await;
+                }
+                fixture.advance(45).await;
+                let all = logged_passwords(&server, role);
+                assert_eq!(all.len(), sent.len() + usize::from(!is_in_effect), "{role} {fault:?}");
+                assert_eq!(all.last() == sent.last(), is_in_effect, "{role} {fault:?}");
+                assert!(server.can_log_in(role, all.last().unwrap()));
+            }
+        }
+    }
+    fixture.write("rotate-role/app", Value::Null).await;
+    assert!(fixture.read("static-creds/app").await["warnings"].is_null());
+}
 
 #[tokio::test]
 async fn passwords_are_reported_as_logged_until_either_side_changes() {

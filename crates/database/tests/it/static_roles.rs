@@ -6,7 +6,7 @@ use hyperion_vault_engine::Verb::{List, Read, Write};
 use hyperion_vault_engine::{Engine, Host};
 use serde_json::{Value, json};
 
-use crate::fixture::{Fixture, static_role, with};
+use crate::fixture::{Fault, Fixture, static_role, with};
 
 const ROLE: &str = "static-roles/app";
 const CREDS: &str = "static-creds/app";
@@ -99,4 +99,25 @@ async fn rotates_on_time_and_reports_unusable_passwords() {
     fixture.advance(23 * 3_600).await;
     assert_eq!(overdue_secs(&fixture), 0);
     assert_eq!(fixture.read(ROLE).await["last_vault_rotation"], "2096-10-03T10:07:00Z");
+}
+
+/// Regression test: each attempt moved the deadline, from which `lease status` and the metrics read what is overdue.
+#[tokio::test]
+async fn late_rotation_keeps_its_deadline_until_it_succeeds() {
+    let (fixture, mut server) = Fixture::with_postgres().await;
+    fixture.write(ROLE, static_role("app")).await;
+    let deadline = || fixture.host.get(&STATIC_ROLES, "app").unwrap().unwrap().deadline.unwrap();
+    let due_at = deadline();
+    server.kill();
+    assert!(fixture.host.advance(&fixture.engine, Seconds::new(3 * 86_400)).await.is_err());
+    assert_eq!(deadline(), due_at);
+    fixture.write(ROLE, static_role("app")).await;
+    fixture.interrupt(Fault::CrashBefore, Write, "rotate-role/app", Value::Null).await;
+    assert_eq!(deadline(), due_at);
+
+    server.restart();
+    let early = fixture.host.advance(&fixture.engine, Seconds::new(1)).await.unwrap_err();
+    assert!(early.to_string().contains("in progress"), "{early}");
+    fixture.advance(45).await;
+    assert!(deadline() > fixture.host.now() && server.can_log_in("app", &fixture.credentials(CREDS).await.1));
 }

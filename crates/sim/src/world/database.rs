@@ -253,7 +253,7 @@ impl Accounts for DatabaseServer {
 }
 
 fn error(fault: RotationFault) -> DatabaseError {
-    DatabaseError { fault, detail: "simulated".to_owned() }
+    DatabaseError::new(fault, "simulated")
 }
 
 /// Ends when its account is revoked.

@@ -211,6 +211,12 @@ impl Connection {
         &self.login
     }
 
+    /// Whether PostgreSQL receives new passwords instead of their verifiers, and so may log them.
+    #[must_use]
+    pub fn sends_plaintext(&self) -> bool {
+        self.postgres.sends_plaintext && self.dialect() == Dialect::Postgres
+    }
+
     /// Whether the URL contains the password itself, so that changing the `password` setting has no effect.
     #[must_use]
     pub fn has_literal_password(&self) -> bool {

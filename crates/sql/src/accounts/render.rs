@@ -30,12 +30,13 @@ pub(crate) struct Rendered {
     pub(crate) sql: Zeroizing<String>,
     /// The template's text in lower case with single spaces, without values.
     pub(crate) outline: String,
+    /// Whether it contains the password or its hash.
+    pub(crate) has_password: bool,
 }
 
 impl Statements {
     pub(crate) fn mentions_password(&self) -> bool {
-        let mut parts = self.0.iter().flat_map(|template| &template.0);
-        parts.any(|part| matches!(part, Part::Placeholder(Placeholder { field: Field::Password, .. })))
+        self.0.iter().any(Template::mentions_password)
     }
 
     /// Whether these MySQL statements are at most one change to one account, which a failure leaves as it was.
@@ -59,6 +60,12 @@ impl Statements {
 }
 
 impl Template {
+    fn mentions_password(&self) -> bool {
+        self.0
+            .iter()
+            .any(|part| matches!(part, Part::Placeholder(Placeholder { field: Field::Password, .. })))
+    }
+
     fn text(&self, at: usize) -> &str {
         match self.0.get(at) {
             Some(Part::Text(text)) => text,
@@ -96,7 +103,7 @@ impl Template {
             }
         }
         let sql = pieces.iter().map(|piece| piece.as_str()).collect::<Vec<_>>().concat();
-        Ok(Rendered { sql: Zeroizing::new(sql), outline })
+        Ok(Rendered { sql: Zeroizing::new(sql), outline, has_password: self.mentions_password() })
     }
 }
 

@@ -149,7 +149,7 @@ impl DatabaseServers {
         username: &DatabaseIdentifier,
         change: Change<'_>,
     ) -> Result<Vec<String>, DatabaseError> {
-        let turn = self.turn(connection, Queue::Requests).await?;
+        let turn = self.turn(connection, Queue::Requests).await.map_err(DatabaseError::rolled_back)?;
         let call = Call { endpoint: turn.endpoint(), statements, username };
         turn.run(
             postgres::accounts::change(call, change, &*self.entropy).boxed(),

@@ -93,7 +93,7 @@ fn redefine(Object { schema, name, details: [definition, check] }: &Object) -> S
 async fn alter(session: &mut Session, name: &str, statement: &str) -> Result<(), DatabaseError> {
     match session.change(statement).await {
         Err(error) if !error.code.is_some_and(|code| BROKEN_VIEW.contains(&code)) => {
-            let DatabaseError { fault, detail } = error.into();
+            let DatabaseError { fault, detail, .. } = error.into();
             let name = name.escape_debug();
             Err(DatabaseError::new(fault, format!("{name} can't be altered: {detail}")))
         }

@@ -27,6 +27,8 @@ pub(super) fn native_hash(password: &str) -> String {
 pub(super) async fn change_with(session: &mut Session, hashed: &str, plain: &str) -> Result<(), MySqlError> {
     if session.is_mariadb && hashed != plain {
         match session.change(hashed).await {
+            // The plaintext would fail for the same reason, and the server may log failed statements.
+            Err(error) if error.fault == RotationFault::NotPermitted => return Err(error),
             Err(error) if error.is_rejection() && refuses_hashes(session).await? => {
                 tracing::warn!("{} refuses password hashes, so its logs may show the password", session.host);
             }

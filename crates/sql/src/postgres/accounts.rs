@@ -46,8 +46,10 @@ pub(crate) async fn change(
     change: Change<'_>,
     entropy: &dyn Entropy,
 ) -> Result<Vec<String>, DatabaseError> {
-    let mut session = connect(call.endpoint).await?;
+    let mut session = connect(call.endpoint).await.map_err(DatabaseError::rolled_back)?;
     let changed = apply(&mut session, call, change, entropy).await;
+    let changed =
+        changed.map_err(|error| if session.may_have_committed { error } else { error.rolled_back() });
     session.close().await;
     changed
 }
@@ -101,9 +103,10 @@ async fn set_password(
     if call.endpoint.connection.logs_in_as(call.username) {
         session.execute("SET LOCAL ROLE NONE").await?;
     }
-    let hash = hash(call, password, entropy).await;
-    let changed =
-        change::alter_role(session, call.username, hash.as_deref().unwrap_or(password), until).await;
+    let changed = match hash(call, password, entropy).await {
+        Some(verifier) => change::set_verifier(session, call.username, &verifier, until).await,
+        None => change::set_plaintext(session, call.username, password, until).await,
+    };
     changed.map_err(|error| DatabaseError::from(error).needing(MANAGE_ROLE))
 }
 

@@ -22,7 +22,7 @@ const ROLE: &str = "SELECT rolcanlogin AND coalesce(rolvaliduntil > pg_catalog.n
 /// The function may depend on the default search path of the database or login role.
 pub(super) const RESET_SEARCH_PATH: &str = "SET LOCAL search_path TO DEFAULT";
 /// The SQLSTATE with which [`ChangeDeadline::guard`] fails.
-pub(super) const DIVISION_BY_ZERO: &str = "22012";
+const DIVISION_BY_ZERO: &str = "22012";
 const ROTATE_CREDENTIAL: &str = "SELECT replica.rotate_credential($1, $2)";
 
 /// The latest time at which a password change may start, in Unix seconds on the server's clock. Prevents a statement
@@ -50,8 +50,18 @@ impl ChangeDeadline {
         Ok(ChangeDeadline::new(now, deadline))
     }
 
+    /// Commits the session's transaction, unless the deadline has passed.
+    pub(super) async fn commit(self, session: &mut Session) -> Result<(), PostgresError> {
+        match session.execute_and_commit(&self.guard()).await {
+            Err(PostgresError::Other { sqlstate, host }) if sqlstate == DIVISION_BY_ZERO => {
+                Err(PostgresError::StatementTimedOut { host })
+            }
+            result => result,
+        }
+    }
+
     /// Returns a statement that aborts the transaction after the deadline.
-    pub(super) fn guard(self) -> String {
+    fn guard(self) -> String {
         format!("SELECT 1 / ({})::int", self.condition())
     }
 
@@ -96,18 +106,31 @@ pub(super) async fn check_role(
     }
 }
 
-/// Runs `ALTER ROLE` with a password or its verifier. The statement has no bind parameters. After the deadline, a
-/// division by zero aborts the transaction.
-pub(super) async fn alter_role(
+/// Sets a password's verifier and commits, in one round trip. After the deadline, a division by zero aborts the transaction.
+pub(super) async fn set_verifier(
+    session: &mut Session,
+    role: &DatabaseIdentifier,
+    verifier: &str,
+    until: ChangeDeadline,
+) -> Result<(), PostgresError> {
+    session.execute_and_commit(&format!("{}; {}", until.guard(), *alter_role(role, verifier))).await
+}
+
+/// Sets a plaintext password and commits. The statement goes alone, because whatever makes the server log one statement
+/// of a query logs the text of all.
+pub(super) async fn set_plaintext(
     session: &mut Session,
     role: &DatabaseIdentifier,
     password: &str,
     until: ChangeDeadline,
 ) -> Result<(), PostgresError> {
-    let guard = until.guard();
-    let password = literal(Dialect::Postgres, password);
-    let statements = Zeroizing::new(format!("{guard}; ALTER ROLE {} PASSWORD {}", quoted(role), *password));
-    session.execute_and_commit(&statements).await
+    session.run_with_password(&alter_role(role, password), PostgresError::classify_commit).await?;
+    until.commit(session).await
+}
+
+/// `ALTER ROLE` takes no bind parameters.
+fn alter_role(role: &DatabaseIdentifier, password: &str) -> Zeroizing<String> {
+    Zeroizing::new(format!("ALTER ROLE {} PASSWORD {}", quoted(role), *literal(Dialect::Postgres, password)))
 }
 
 /// Calls `replica.rotate_credential` with the password as a parameter, after ensuring that it will not be logged.

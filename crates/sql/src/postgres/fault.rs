@@ -190,7 +190,7 @@ impl PostgresError {
 
 impl From<PostgresError> for DatabaseError {
     fn from(fault: PostgresError) -> DatabaseError {
-        DatabaseError { fault: fault.class(), detail: fault.to_string() }
+        DatabaseError::new(fault.class(), fault.to_string())
     }
 }
 

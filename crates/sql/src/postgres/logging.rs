@@ -1,6 +1,7 @@
 //! Finds the settings with which a server logs the statements of the connection's account.
 //!
-//! `log_min_error_statement` is left out: nearly every server logs failed statements, and those set no password.
+//! `log_min_error_statement` is left out: nearly every server logs failed statements, and the password of one is never
+//! sent again. So is `log_lock_waits`, because such a statement fails before its wait would be logged.
 
 use super::accounts::connect;
 use super::fault::PostgresError;

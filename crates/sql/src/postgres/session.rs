@@ -30,6 +30,10 @@ const APPLICATION_NAME: &str = "hyperion-vault";
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Server-side idle timeout, in case the vault disappears mid-transaction. Longer than any transaction it runs.
 const IDLE_SECONDS_MAX: u64 = 30;
+/// Whether waits for locks are logged, after how many seconds, and the seconds after which they fail.
+const LOCK_SETTINGS: &str = "SELECT pg_catalog.current_setting('log_lock_waits'), \
+     pg_catalog.date_part('epoch', pg_catalog.current_setting('deadlock_timeout')::pg_catalog.interval), \
+     pg_catalog.date_part('epoch', pg_catalog.current_setting('lock_timeout')::pg_catalog.interval)";
 
 /// Login credentials.
 #[derive(Clone, Copy)]
@@ -66,6 +70,8 @@ pub(super) struct Session {
     client: Client,
     connection: Link,
     in_transaction: bool,
+    /// Whether a commit has been sent. Until then, nothing that the session does can take effect.
+    pub(super) may_have_committed: bool,
     /// The role as which the vault's own statements run in later transactions, if not the default one.
     pub(super) acting_role: Option<String>,
 }
@@ -140,7 +146,14 @@ impl Session {
             }
         })?;
         let connection = Link { messages, has_ignored_grant: false };
-        Ok(Session { host: host.clone(), client, connection, in_transaction: false, acting_role: None })
+        Ok(Session {
+            host: host.clone(),
+            client,
+            connection,
+            in_transaction: false,
+            may_have_committed: false,
+            acting_role: None,
+        })
     }
 
     /// Returns the statements that undo any `SET ROLE`, also for the next client of a pooler.
@@ -224,6 +237,35 @@ impl Session {
             .map_err(|error| PostgresError::classify_statement(&self.host, &error))
     }
 
+    /// Runs one statement that contains a plaintext password, and returns its error through `classify`.
+    ///
+    /// With `log_lock_waits`, the server logs a statement that has waited for `deadlock_timeout`, even if it then succeeds.
+    /// This one fails before that, so that the caller discards the password.
+    pub(super) async fn run_with_password(
+        &mut self,
+        statement: &str,
+        classify: fn(&DatabaseHost, &Error) -> PostgresError,
+    ) -> Result<(), PostgresError> {
+        let settings = self.fields(LOCK_SETTINGS).await?;
+        let milliseconds = |at: usize| Some(settings.get(at)?.as_ref()?.parse::<f64>().ok()? * 1_000.0);
+        let (Some(logged_after_ms), Some(own_limit_ms)) = (milliseconds(1), milliseconds(2)) else {
+            return Err(PostgresError::Protocol { host: self.host.clone() });
+        };
+        let limit_ms = (logged_after_ms / 2.0).max(1.0);
+        let logs_waits = !matches!(settings.first(), Some(Some(logs)) if logs == "off");
+        // Zero means no limit.
+        let is_shortened = logs_waits && !(1.0..=limit_ms).contains(&own_limit_ms);
+        if is_shortened {
+            self.execute(&format!("SET LOCAL lock_timeout = {limit_ms:.0}")).await?;
+        }
+        let result = drive(&mut self.connection, self.client.batch_execute(statement)).await;
+        result.map_err(|error| classify(&self.host, &error))?;
+        if is_shortened {
+            self.execute(&format!("SET LOCAL lock_timeout = {own_limit_ms:.0}")).await?;
+        }
+        Ok(())
+    }
+
     /// Runs a parameterized query and returns its rows, which the client library does not log.
     pub(super) async fn query(
         &mut self,
@@ -269,6 +311,7 @@ impl Session {
     /// Runs the final statements and commits the transaction.
     pub(super) async fn execute_and_commit(&mut self, statements: &str) -> Result<(), PostgresError> {
         let statements = Zeroizing::new([statements, "; COMMIT"].concat());
+        self.may_have_committed = true;
         let committed = drive(&mut self.connection, self.client.batch_execute(&statements)).await;
         committed.map_err(|error| PostgresError::classify_commit(&self.host, &error))?;
         self.in_transaction = false;
@@ -282,6 +325,7 @@ impl Session {
         statement: &str,
         parameters: &[(&(dyn ToSql + Sync), Type)],
     ) -> Result<(), PostgresError> {
+        self.may_have_committed = true;
         let client = &self.client;
         let request = async {
             let request = join(client.query_typed(statement, parameters), client.batch_execute("COMMIT"));

@@ -106,13 +106,8 @@ async fn transact_once(
             run_revocation(session, call, statements, is_locked).await?
         }
     };
-    match session.execute_and_commit(&until.guard()).await {
-        Ok(()) => Ok(committed),
-        Err(PostgresError::Other { sqlstate, host }) if sqlstate == change::DIVISION_BY_ZERO => {
-            Err(PostgresError::StatementTimedOut { host }.into())
-        }
-        Err(error) => Err(error.into()),
-    }
+    until.commit(session).await?;
+    Ok(committed)
 }
 
 /// Lifts the vault's lock while the statements run, to see whether they set their own. No other session sees that.
@@ -164,7 +159,14 @@ async fn run_custom(
         if may_fail {
             session.execute("SAVEPOINT custom").await?;
         }
-        match session.run(&statement.sql).await.map_err(StepError::from) {
+        let result = if statement.has_password && call.endpoint.connection.sends_plaintext() {
+            // The server logs a statement that fails, so this one is not repeated even after a conflict.
+            let result = session.run_with_password(&statement.sql, PostgresError::classify_statement).await;
+            result.map_err(|error| StepError::Failed(error.into()))
+        } else {
+            session.run(&statement.sql).await.map_err(StepError::from)
+        };
+        match result {
             Err(StepError::Failed(error)) => {
                 let error = statement.failed(Dialect::Postgres, at, error);
                 if !may_fail {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use hyperion_vault_audit::{Action, AuditContext, AuditLog, Outcome};
 use hyperion_vault_core::limits::ATTEMPT_MAX;
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::rotation::{PendingVersion, RotationFault};
+use hyperion_vault_core::rotation::{PendingVersion, RotationFault, RotationProgress};
 use hyperion_vault_core::secret::{Secret, VersionNumber};
 use hyperion_vault_core::state::command::{BeginAttempt, PromoteVersion};
 use hyperion_vault_core::state::table::{secrets, versions};
@@ -36,10 +36,10 @@ use crate::state::replica::Replica;
 pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(ATTEMPT_MAX.get() * 3 / 4);
 
 /// The decrypted credentials needed to apply a pending version.
-struct PendingLogin {
-    logins: Logins,
-    role: DatabaseIdentifier,
-    password: Plaintext,
+pub(super) struct PendingLogin {
+    pub(super) logins: Logins,
+    pub(super) role: DatabaseIdentifier,
+    pub(super) password: Plaintext,
 }
 
 /// A rotation attempt that failed.
@@ -59,11 +59,13 @@ pub struct AttemptError {
     fault: RotationFault,
     /// Details for the server log.
     detail: String,
+    /// Whether the pending password is certainly not in effect, and must not be sent again.
+    pub(super) discards_password: bool,
 }
 
 impl AttemptError {
     pub(super) fn of(fault: RotationFault, detail: impl ToString) -> AttemptError {
-        AttemptError { fault, detail: detail.to_string() }
+        AttemptError { fault, detail: detail.to_string(), discards_password: false }
     }
 
     #[must_use]
@@ -80,7 +82,7 @@ impl AttemptError {
 
 impl From<DatabaseError> for AttemptError {
     fn from(fault: DatabaseError) -> AttemptError {
-        AttemptError { fault: fault.fault, detail: fault.detail }
+        AttemptError::of(fault.fault, fault.detail)
     }
 }
 
@@ -151,12 +153,20 @@ impl Secrets {
             let confirmed = self.confirm(&secret, dependencies).await;
             return confirmed.map_err(|error| FailedAttempt { secret, attempt: None, error });
         }
+        let secret = match self.discard_spent_password(&secret, dependencies).await {
+            Ok(discarded) => discarded.unwrap_or(secret),
+            Err(error) => {
+                let attempt = secret.pending().map(|pending| pending.attempts);
+                return Err(FailedAttempt { secret, attempt, error });
+            }
+        };
         let started = match self.begin(&secret, dependencies).await {
             Ok(started) => started,
             Err(error) => return Err(FailedAttempt { secret, attempt: None, error }),
         };
-        let refused = secret.pending().filter(|pending| pending.is_refused());
-        let first_attempt = refused.map_or(1, |refused| refused.attempts.saturating_add(1));
+        let is_sent = secret.rotation.as_ref().and_then(RotationProgress::sent_at).is_some();
+        let unsent = secret.pending().filter(|_| !is_sent);
+        let first_attempt = unsent.map_or(1, |pending| pending.attempts.saturating_add(1));
         let applied = timeout(ATTEMPT_TIMEOUT, self.apply(&started, first_attempt, dependencies)).await;
         let applied = applied.unwrap_or_else(|_| {
             Err(AttemptError::of(RotationFault::TimedOut, "rotation attempt exceeded its deadline"))
@@ -206,11 +216,14 @@ impl Secrets {
         let PendingLogin { logins, role, password } = self.open_pending(started, target).await?;
         let passwords = self.open_database(dependencies)?;
         let statements = Statements::default();
-        logins
-            .call(|login| {
-                rotate_account(passwords, login, &statements, &role, &password, attempt > first_attempt)
-            })
-            .await?;
+        let is_retry = attempt > first_attempt;
+        let applied = logins
+            .call(|login| rotate_account(passwords, login, &statements, &role, &password, is_retry))
+            .await;
+        applied.map_err(|error| AttemptError {
+            discards_password: error.is_rolled_back && logins.current.sends_plaintext(),
+            ..error.into()
+        })?;
         reached("rotation", "applied").await;
 
         self.promote(started, attempt, dependencies).await?;
@@ -242,7 +255,11 @@ impl Secrets {
         Ok(())
     }
 
-    async fn open_pending(&self, started: &Secret, target: &Target) -> Result<PendingLogin, AttemptError> {
+    pub(super) async fn open_pending(
+        &self,
+        started: &Secret,
+        target: &Target,
+    ) -> Result<PendingLogin, AttemptError> {
         if target.is_unreadable() {
             return Err(AttemptError::of(
                 RotationFault::Internal,

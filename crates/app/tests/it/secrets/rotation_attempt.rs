@@ -39,6 +39,8 @@ struct Database {
     /// Blocks the next password verification until notified.
     gate: Mutex<Option<Arc<Notify>>>,
     applied: AtomicUsize,
+    /// Every new password that a call has carried.
+    sent: Mutex<Vec<String>>,
 }
 
 impl Database {
@@ -59,7 +61,7 @@ impl Database {
 
     fn check_fault(&self) -> Result<(), DatabaseError> {
         match *self.fail_with.lock() {
-            Some(fault) => Err(DatabaseError { fault, detail: "injected fault".to_owned() }),
+            Some(fault) => Err(DatabaseError::new(fault, "injected fault")),
             None => Ok(()),
         }
     }
@@ -84,21 +86,19 @@ impl Passwords for Database {
         new_password: &'a Plaintext,
     ) -> BoxFuture<'a, Result<(), DatabaseError>> {
         Box::pin(async move {
+            self.sent.lock().push(text(new_password));
             yield_now().await;
             self.check_fault()?;
             let login = connection.login();
             if self.password(login.username.as_str()) != Some(text(&login.password)) {
-                return Err(DatabaseError { fault: RotationFault::LoginRefused, detail: "28P01".to_owned() });
+                return Err(DatabaseError::new(RotationFault::LoginRefused, "28P01"));
             }
             yield_now().await;
             self.applied.fetch_add(1, Ordering::Relaxed);
             self.set(role.as_str(), &text(new_password));
             yield_now().await;
             match *self.drops_responses.lock() {
-                true => Err(DatabaseError {
-                    fault: RotationFault::Unreachable,
-                    detail: "disconnected".to_owned(),
-                }),
+                true => Err(DatabaseError::new(RotationFault::Unreachable, "disconnected")),
                 false => Ok(()),
             }
         })
@@ -436,4 +436,28 @@ async fn superseded_rotation_returns_conflict() {
     };
     let (rotated, ()) = tokio::join!(env.vault.rotate(NAME), update);
     assert!(matches!(rotated, Err(AppError::Conflict(_))), "{rotated:?}");
+}
+
+/// Regression test: a retry sent a plaintext password again, although PostgreSQL may have logged the first statement.
+#[tokio::test]
+async fn interrupted_plaintext_password_is_neither_lost_nor_sent_again() {
+    let mut discarded = 0;
+    for polls in 0.. {
+        let env = TestEnv::with(&TargetText { kind: "postgres_plaintext", ..TargetText::default() }).await;
+        if let Some(finished) = (CancelAfter { work: Box::pin(env.attempt()), polls }).await {
+            finished.unwrap();
+            break;
+        }
+        if let Err(failed) = env.attempt().await {
+            assert_eq!(failed.error.fault(), RotationFault::TimedOut);
+            assert_eq!(env.database.password("app").unwrap(), "first");
+            env.vault.clock.advance(61_000);
+            env.attempt().await.unwrap();
+            discarded += usize::from(env.database.sent.lock().len() == 2);
+        }
+        env.assert_in_sync().await;
+        let sent = env.database.sent.lock();
+        assert!(sent.windows(2).all(|pair| pair[0] != pair[1]), "after {polls} polls");
+    }
+    assert!(discarded > 0);
 }

@@ -29,6 +29,10 @@ pub struct FailRotation {
     /// Clamped to [`RETRY_AFTER_MS_MAX`].
     #[n(5)]
     pub retry_after_ms: u64,
+    /// `Some(true)` if the database does not have the pending password, cannot get it any more, and may have logged it.
+    /// The next attempt then uses another.
+    #[n(6)]
+    pub discards_password: Option<bool>,
 }
 
 impl FailRotation {
@@ -46,11 +50,13 @@ impl FailRotation {
         rotation.failures = rotation.failures.saturating_add(1);
         rotation.last_fault = Some(self.fault);
         rotation.next_attempt_at = Some(now.plus_ms(self.retry_after_ms.min(RETRY_AFTER_MS_MAX)));
+        let is_discarded =
+            self.discards_password == Some(true) || self.fault == RotationFault::PasswordRefused;
         match &mut rotation.pending {
-            Some(_) if self.may_still_reach_the_database(rows)? => {}
+            Some(_) if !is_discarded && self.may_still_reach_the_database(rows)? => {}
             Some(pending) => {
                 pending.attempt_until = None;
-                pending.refused_at = (self.fault == RotationFault::PasswordRefused).then_some(now);
+                pending.refused_at = is_discarded.then_some(now);
             }
             None => rotation.last_attempt_at = Some(now),
         }

@@ -237,7 +237,15 @@ fn undelete_resumes_pending_rotation() {
     vault.run(Command::BeginAttempt(BeginAttempt { name: name.clone(), id, expected })).unwrap();
     let hidden = vault.hide("a").unwrap();
     let fault = RotationFault::TimedOut;
-    let fail = FailRotation { name: name.clone(), id, expected, attempt: Some(1), fault, retry_after_ms: 1 };
+    let fail = FailRotation {
+        name: name.clone(),
+        id,
+        expected,
+        attempt: Some(1),
+        fault,
+        retry_after_ms: 1,
+        discards_password: None,
+    };
     assert_eq!(vault.run(Command::FailRotation(fail)), Err(Refusal::SecretNotFound));
     assert!(rotation_due::first(&vault.rows, 1).unwrap().is_empty());
     vault.now_ms += 600_000;

@@ -1,12 +1,12 @@
 //! Stores the next version of a secret as pending, so that a quorum has the password before it is sent to the target
-//! database. It replaces a pending version only if the database has refused that password.
+//! database. It replaces a pending version only if that password was refused or discarded.
 
 use minicbor::{Decode, Encode};
 
 use super::version_editor::{self, VersionEditor};
 use crate::limits::STORED_VERSIONS_MAX;
 use crate::name::{Author, SecretName};
-use crate::rotation::{PendingVersion, expired};
+use crate::rotation::{DISCARDED_PASSWORDS_SINCE, PendingVersion, expired};
 use crate::secret::{SealedVersion, SecretId, SecretKind, VersionNumber};
 use crate::state::feature_level::SETTLED_ROTATION_SINCE;
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
@@ -49,7 +49,11 @@ impl PrepareRotation {
             chain.forget(self.expected.next())?;
         }
         chain.store_next(&self.sealed, self.author.as_ref())?;
+        let marks_unsent = attempts > 0 && chain.has_reached(DISCARDED_PASSWORDS_SINCE);
         let rotation = chain.secret.rotation.get_or_insert_default();
+        if marks_unsent {
+            rotation.last_attempt_at = None;
+        }
         rotation.pending =
             Some(PendingVersion { prepared_at, attempts, attempt_until: None, refused_at: None });
         rotation.next_attempt_at = Some(now);

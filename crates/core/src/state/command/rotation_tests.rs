@@ -134,6 +134,7 @@ impl Vault {
             attempt,
             fault,
             retry_after_ms,
+            discards_password: None,
         }))
     }
 

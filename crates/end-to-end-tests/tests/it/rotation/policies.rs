@@ -53,3 +53,25 @@ async fn replaces_a_plaintext_password_that_postgresql_refuses_and_logs_none() {
     assert!(!server.log().contains("password authentication failed"), "failed logins can lock an account");
     assert!(!vault.log().contains("ALTER ROLE"));
 }
+
+/// Regression test: PostgreSQL logged the statement that failed, and a retry then set that password.
+#[tokio::test]
+async fn plaintext_password_of_a_failed_statement_is_never_set() {
+    let server =
+        Server::with("log_statement = 'none'\nlog_lock_waits = on\ndeadlock_timeout = '100ms'", None);
+    server.sql(&format!("CREATE ROLE app LOGIN PASSWORD '{FIRST}'"));
+    let vault = Vault::start(&[]);
+    let mut body = super::secret(&server, 86_400);
+    body["target"]["type"] = json!("postgres_plaintext");
+    vault.expect(Method::POST, "/v1/secrets", body, 201).await;
+    let held = server.hold("BEGIN; ALTER ROLE app CONNECTION LIMIT 50");
+    let refused = vault.expect(Method::POST, &format!("{SECRET}/rotate"), Value::Null, 503).await;
+    assert!(refused["error"].as_str().unwrap().contains("timed out"), "{refused}");
+    drop(held);
+    // Waits for the end of that transaction.
+    server.sql("ALTER ROLE app CONNECTION LIMIT -1");
+    vault.expect(Method::POST, &format!("{SECRET}/rotate"), Value::Null, 200).await;
+    let (new, log) = (password(&vault).await, server.log());
+    assert!(server.can_log_in("app", &new));
+    assert!(log.contains("ALTER ROLE \"app\" PASSWORD") && !log.contains(&new), "{log}");
+}

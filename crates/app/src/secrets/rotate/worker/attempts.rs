@@ -1,6 +1,5 @@
 //! Runs rotations with database targets in the background, and records rotation failures.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,26 +7,20 @@ use hyperion_vault_audit::{Action, AuditContext, Completion};
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_core::rotation::{PASSWORD_RULES_SINCE, RotationFault, retry_after_ms};
+use hyperion_vault_core::rotation::{RotationFault, retry_after_ms};
 use hyperion_vault_core::secret::Secret;
-use hyperion_vault_core::state::command::FailRotation;
-use hyperion_vault_core::state::table::{meta, secrets};
-use hyperion_vault_core::state::{Command, Outcome, Refusal};
+use hyperion_vault_core::state::table::secrets;
+use hyperion_vault_core::state::{Outcome, Refusal};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_telemetry::metrics::Metrics;
-use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use super::failing_secrets::FailingSecrets;
+use super::queue::AttemptQueue;
 use crate::error::AppError;
 use crate::secrets::{AttemptError, FailedAttempt, RotationDependencies, Secrets};
 use crate::state::replica::Replica;
 
-/// Each running attempt holds up to two database connections.
-const CONCURRENT_ATTEMPTS: usize = 16;
-/// Maximum queued attempts. Other due secrets are picked up in a later round.
-const ATTEMPTS_WAITING_MAX: usize = 256;
 /// How often an attempt checks leadership. Well below the heartbeat interval.
 const LEADERSHIP_POLL_INTERVAL: Duration = Duration::from_millis(25);
 
@@ -39,9 +32,7 @@ pub struct RotationAttempts {
     metrics: Arc<Metrics>,
     entropy: Arc<dyn Entropy>,
     stop: CancellationToken,
-    slots: Semaphore,
-    /// Secrets with a running or queued attempt. Each has at most one.
-    running: Mutex<BTreeSet<SecretName>>,
+    queue: Arc<AttemptQueue>,
     failing: FailingSecrets,
 }
 
@@ -62,8 +53,7 @@ impl RotationAttempts {
             metrics,
             entropy,
             stop,
-            slots: Semaphore::new(CONCURRENT_ATTEMPTS),
-            running: Mutex::default(),
+            queue: Arc::default(),
             failing: FailingSecrets::default(),
         }
     }
@@ -71,24 +61,17 @@ impl RotationAttempts {
     /// Spawns an attempt, unless the secret has one or the queue is full. On shutdown or loss of leadership, the
     /// attempt is cancelled between state changes and the next leader resumes it.
     pub(super) fn start(self: Arc<Self>, secret: Secret) {
-        let mut running = self.running();
-        if running.len() >= CONCURRENT_ATTEMPTS + ATTEMPTS_WAITING_MAX || !running.insert(secret.name.clone())
-        {
-            return;
-        }
-        drop(running);
+        let Some(target) = &secret.target else { return };
+        let Some(place) = self.queue.join(&secret.name, &target.hosts) else { return };
         tokio::spawn(async move {
-            let _running = Running { attempts: &self, name: secret.name.clone() };
             tokio::select! {
-                () = self.run_attempt(secret) => {}
+                () = place.run(self.run_attempt(secret)) => {}
                 () = self.interrupted() => {}
             }
         });
     }
 
     async fn run_attempt(&self, secret: Secret) {
-        // The semaphore is never closed.
-        let Ok(_slot) = self.slots.acquire().await else { return };
         let Some(secret) = self.reload_if_due(secret) else { return };
         let name = secret.name.clone();
         let result = self.secrets.attempt(secret, &self.dependencies).await;
@@ -169,20 +152,9 @@ impl RotationAttempts {
         // A long replicated delay would outlast the outage, and also hold back a leader that can use the KMS.
         let backoff = secret.rotation.as_ref().filter(|_| !self.awaits_kms(error));
         let failures = backoff.map_or(0, |rotation| rotation.failures);
-        let level = meta::feature_level(&*self.replica.view())?;
-        let fault = match error.fault() {
-            RotationFault::PasswordRefused if level < PASSWORD_RULES_SINCE => RotationFault::Refused,
-            fault => fault,
-        };
-        let command = FailRotation {
-            name: secret.name.clone(),
-            id: secret.id,
-            expected: secret.current,
-            attempt,
-            fault,
-            retry_after_ms: retry_after_ms(failures, u64::from_be_bytes(random)),
-        };
-        match self.replica.propose_recorded(InternalCall, Command::FailRotation(command)).await? {
+        let retry_after_ms = retry_after_ms(failures, u64::from_be_bytes(random));
+        let command = self.secrets.failure_command(secret, attempt, error, retry_after_ms)?;
+        match self.replica.propose_recorded(InternalCall, command).await? {
             // With a pending version, the state accepts failures only from registered attempts. If there are fallbacks,
             // this was just a confirmation that raced with a rotation request.
             Outcome::Refused(refusal @ Refusal::RotationPending) if secret.fallbacks().is_empty() => {
@@ -191,21 +163,5 @@ impl RotationAttempts {
             // Any other refusal means that the rotation has moved on.
             _ => Ok(()),
         }
-    }
-
-    fn running(&self) -> MutexGuard<'_, BTreeSet<SecretName>> {
-        self.running.lock()
-    }
-}
-
-/// Removes an attempt from the running set on drop.
-struct Running<'a> {
-    attempts: &'a RotationAttempts,
-    name: SecretName,
-}
-
-impl Drop for Running<'_> {
-    fn drop(&mut self) {
-        self.attempts.running().remove(&self.name);
     }
 }

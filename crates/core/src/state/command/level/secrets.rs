@@ -4,7 +4,7 @@ use super::{Level, levels, since};
 use crate::generator::Generator;
 use crate::history::HistorySettings;
 use crate::name::SecretName;
-use crate::rotation::{PASSWORD_RULES_SINCE, RotationFault};
+use crate::rotation::{DISCARDED_PASSWORDS_SINCE, PASSWORD_RULES_SINCE, RotationFault};
 use crate::secret::{SealedVersion, SecretFormat};
 use crate::state::command::{
     AdoptPassword, BeginAttempt, ChangeVersions, ConfirmVersion, CopiedVersion, CreateSecret, DeleteSecret,
@@ -65,6 +65,7 @@ levels! {
         id, expected, attempt, retry_after_ms,
         name => name.level(),
         fault => since(PASSWORD_RULES_SINCE, *fault == RotationFault::PasswordRefused),
+        discards_password => since(DISCARDED_PASSWORDS_SINCE, discards_password.is_some()),
     }
     ExpediteRotation(TARGETS_SINCE) { id, expected, name => name.level() }
     AdoptPassword(PASSWORD_VERIFICATION_SINCE) { number, change => change.level() }
