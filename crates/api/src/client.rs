@@ -41,6 +41,7 @@ mod response;
 mod retry;
 mod row_keys;
 mod scheduled_backups;
+mod secret_restore;
 mod session;
 mod stream;
 mod uncoded;
@@ -66,6 +67,7 @@ pub use locate::Located;
 pub use login::{Credentials, GivenToken, SignOn, TokenLife};
 pub use mfa::{LoginStep, MfaChallenge, MfaEnrollment, MfaMethod};
 pub use refusal::NO_REASON;
+pub use secret_restore::BackupSource;
 pub use session::{Login, LoginSource};
 pub use stream::{Download, RestoreOptions, Upload};
 pub use vault_path::PathVerb;
@@ -109,6 +111,7 @@ pub struct Client {
     mount: Option<String>,
     on_lookalike: Option<locate::LookalikeHandler>,
     on_notice: Option<people::NoticeHandler>,
+    on_person: Option<people::NoticeHandler>,
     on_temporary_read: Option<Arc<dyn Fn() + Send + Sync>>,
     on_layers: Option<layers::LayersHandler>,
     on_environment: Option<layers::EnvironmentHandler>,
@@ -220,6 +223,7 @@ impl Client {
             mount: None,
             on_lookalike: None,
             on_notice: None,
+            on_person: None,
             on_temporary_read: None,
             on_layers: None,
             on_environment: None,
@@ -300,7 +304,8 @@ impl Client {
         options: &RestoreOptions,
         open: &(dyn Fn() -> Upload + Send + Sync),
     ) -> Result<RestorePlan, ClientError> {
-        read_json(self.send(&restore_call(options, true, &stream::upload_body(open))).await?).await
+        read_json(self.send(&restore_call(&options.query(true), true, &stream::upload_body(open))).await?)
+            .await
     }
 
     /// Like [`Client::plan_restore`], but includes the effect on rotations.
@@ -312,7 +317,8 @@ impl Client {
         options: &RestoreOptions,
         open: &(dyn Fn() -> Upload + Send + Sync),
     ) -> Result<RestorePreview, ClientError> {
-        read_json(self.send(&restore_call(options, true, &stream::upload_body(open))).await?).await
+        read_json(self.send(&restore_call(&options.query(true), true, &stream::upload_body(open))).await?)
+            .await
     }
 
     /// Like [`Client::preview_restore`], but includes policies and settings.
@@ -324,7 +330,8 @@ impl Client {
         options: &RestoreOptions,
         open: &(dyn Fn() -> Upload + Send + Sync),
     ) -> Result<RestoreEffects, ClientError> {
-        read_json(self.send(&restore_call(options, true, &stream::upload_body(open))).await?).await
+        read_json(self.send(&restore_call(&options.query(true), true, &stream::upload_body(open))).await?)
+            .await
     }
 
     /// Restores a backup and returns the IDs of the master keys that it needs. `open` must reopen the backup for each
@@ -337,7 +344,8 @@ impl Client {
         options: &RestoreOptions,
         open: &(dyn Fn() -> Upload + Send + Sync),
     ) -> Result<Vec<String>, ClientError> {
-        let response = self.send(&restore_call(options, false, &stream::upload_body(open))).await?;
+        let response =
+            self.send(&restore_call(&options.query(false), false, &stream::upload_body(open))).await?;
         Ok(stream::kms_key_ids(response.headers()))
     }
 
@@ -563,12 +571,12 @@ async fn classify(response: Response, is_idempotent: bool) -> AttemptOutcome {
 }
 
 fn restore_call<'a>(
-    options: &RestoreOptions,
+    query: &[(&str, &str)],
     dry_run: bool,
     body: &'a (dyn Fn() -> Option<(&'static str, Body)> + Send + Sync),
 ) -> RetryableRequest<'a> {
     let method = Method::POST;
-    let path = Path::new("/v1/restore").with(&options.query(dry_run));
+    let path = Path::new("/v1/restore").with(query);
     let timeout_class = TimeoutClass::Upload;
     RetryableRequest {
         method,

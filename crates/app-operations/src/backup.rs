@@ -50,7 +50,10 @@ use hyperion_vault_core::mount::MountId;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::secret::Secret;
+use hyperion_vault_core::state::Command;
+use hyperion_vault_core::state::command::BeginRestore;
 use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::state::table::restore::{RestoreId, selects};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::Engine;
 use hyperion_vault_kms::KeyProvider;
@@ -111,6 +114,8 @@ pub struct Backups {
 pub struct RestoreRequest {
     /// Restores only secrets whose stored names have this prefix, which includes their mount. `None` restores everything.
     prefix: Option<String>,
+    /// Whether `prefix` is the whole name of the only secret to restore.
+    is_exact: bool,
     /// Reinstates tokens that were revoked after the backup.
     revive_tokens: bool,
     overrides: RestoreOverrides,
@@ -149,7 +154,21 @@ impl RestoreRequest {
                 ));
             }
         }
-        Ok(RestoreRequest { prefix, revive_tokens, overrides })
+        Ok(RestoreRequest { prefix, is_exact: false, revive_tokens, overrides })
+    }
+
+    /// Limits the restore to exactly one secret.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`] if the name is malformed, or with a prefix or `revive_tokens`.
+    pub fn of_secret(self, name: String) -> Result<RestoreRequest, AppError> {
+        if self.prefix.is_some() || self.revive_tokens {
+            return Err(AppError::Invalid(
+                "secret cannot be combined with prefix or revive_tokens".to_owned(),
+            ));
+        }
+        SecretName::parse(&name).map_err(|error| AppError::Invalid(format!("secret {error}")))?;
+        Ok(RestoreRequest { prefix: Some(name), is_exact: true, ..self })
     }
 
     /// Limits the restore to the secrets of an additional mount.
@@ -171,7 +190,16 @@ impl RestoreRequest {
     }
 
     fn covers_name(&self, name: &SecretName) -> bool {
-        self.prefix.as_ref().is_none_or(|prefix| name.as_qualified().starts_with(prefix.as_str()))
+        self.prefix.as_ref().is_none_or(|prefix| selects(prefix, self.is_exact, name))
+    }
+
+    fn begin_command(&self, id: RestoreId) -> Command {
+        Command::BeginRestore(BeginRestore {
+            id,
+            prefix: self.prefix.clone(),
+            revive_tokens: self.revive_tokens,
+            is_exact: self.is_exact.then_some(true),
+        })
     }
 }
 

@@ -1,5 +1,6 @@
 //! `hyperion-vault restore`: restores a cluster from a backup.
 
+mod neighbors;
 mod scheduled;
 
 use std::io::{self, Write};
@@ -13,7 +14,8 @@ use hyperion_vault_admin::Admin;
 use hyperion_vault_api::backup::{
     AffectedKind, Difference, Names, RestoreEffects, RestorePlan, RestoredRotations,
 };
-use hyperion_vault_api::client::{Client, ClientError, RestoreOptions, Upload};
+use hyperion_vault_api::client::{BackupSource, Client, ClientError, RestoreOptions, Upload};
+use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use indicatif::ProgressBar;
 use tokio_util::io::ReaderStream;
@@ -31,6 +33,8 @@ const NAMES_SHOWN: usize = 20;
 const LEAVERS: [&str; 2] = ["suspensions", "user deletions"];
 const NO_CHANGE: &str = "nothing would change, because the backup matches the current data; to undo damage, name an \
     earlier backup from `hyperion-vault restore --list`";
+const NO_SECRET_RESTORE: &str = "this server is too old to restore a single secret, so nothing was changed; upgrade it, or \
+    see with --prefix and --dry-run which other secrets a prefix would replace";
 
 /// Replace the cluster's data with a backup.
 ///
@@ -43,6 +47,7 @@ const NO_CHANGE: &str = "nothing would change, because the backup matches the cu
   hyperion-vault restore vault.jsonl --dry-run
   hyperion-vault restore vault.jsonl
   hyperion-vault restore vault.jsonl --prefix shop/ --yes
+  hyperion-vault restore --scheduled latest --secret shop/db
   hyperion-vault restore --list
   hyperion-vault restore --scheduled latest")]
 pub struct RestoreArgs {
@@ -53,11 +58,14 @@ pub struct RestoreArgs {
     #[arg(long, value_name = "NAME", conflicts_with = "file")]
     scheduled: Option<String>,
     /// List the scheduled backups, including those of other clusters, and restore nothing
-    #[arg(long, conflicts_with_all = ["file", "scheduled", "prefix", "dry_run", "yes"])]
+    #[arg(long, conflicts_with_all = ["file", "scheduled", "prefix", "secret", "dry_run", "yes"])]
     list: bool,
     /// Restore only secrets with this prefix, such as shop/ or /payroll/; leave roles and tokens unchanged
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<String>,
+    /// Restore only the secret with exactly this name or full path
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["prefix", "revive_tokens"])]
+    secret: Option<String>,
     /// Reactivate tokens that were revoked after the backup, and roll back second factors and imported CRLs
     #[arg(long)]
     revive_tokens: bool,
@@ -91,24 +99,28 @@ pub fn run(args: &RestoreArgs) -> anyhow::Result<()> {
                 Source::Scheduled(scheduled::resolve(&client, name.as_deref().unwrap_or_default()).await?)
             }
         };
-        let at = client.locate(args.prefix.as_deref().unwrap_or_default()).await.map_err(with_hint)?;
+        let selected = args.secret.as_deref().or(args.prefix.as_deref());
+        let at = client.locate(selected.unwrap_or_default()).await.map_err(with_hint)?;
         // The full path of a whole mount selects it as `--mount` does.
         let prefix = args.prefix.as_ref().filter(|_| at.root().is_empty() || !at.name().is_empty());
         let client = at.client().clone();
         let prefix = prefix.map(|_| at.name().to_owned());
         let options = RestoreOptions { prefix, revive_tokens, unreadable, other_cluster };
-        preview(args, &source, &client, &options).await?;
+        let request = Request { source, secret: args.secret.as_ref().map(|_| at.name().to_owned()), options };
+        preview(args, &request, &client).await?;
         if args.dry_run {
             return Ok(());
         }
         if !args.yes {
-            let scope = args.prefix.as_ref().map(|prefix| format!(" to secrets under {prefix:?}"));
+            let scope =
+                args.prefix.as_ref().map(|prefix| format!(" to secrets whose names begin with {prefix:?}"));
+            let scope = scope.or(args.secret.as_ref().map(|name| format!(" to the secret {name:?}")));
             let warning = format!("Changes made{} since the backup will be lost.", scope.unwrap_or_default());
             confirm(args.yes, &warning, CONFIRMATION_WORD)?;
         }
-        let key_ids = source.restore(&client, &options).await.map_err(with_hint)?;
-        ignore_broken_pipe(print_restored(&source, &key_ids))?;
-        if args.prefix.is_none() {
+        let key_ids = request.restore(&client).await?;
+        ignore_broken_pipe(print_restored(&request.source, args.secret.as_deref(), &key_ids))?;
+        if selected.is_none() {
             warn_if_paused(client).await;
         }
         Ok(())
@@ -121,19 +133,15 @@ pub fn run(args: &RestoreArgs) -> anyhow::Result<()> {
 pub fn into_empty_vault<'a>(client: &'a Client, file: &'a Path) -> LocalBoxFuture<'a, anyhow::Result<()>> {
     Box::pin(async move {
         let source = Source::File(UploadedFile::open(file)?);
-        source.restore(client, &RestoreOptions::default()).await.map(drop).map_err(with_hint)
+        Request { source, secret: None, options: RestoreOptions::default() }.restore(client).await.map(drop)
     })
 }
 
 /// Shows the preview unless `--yes` skips it, and points out a backup that was taken too late to repair anything.
-async fn preview(
-    args: &RestoreArgs,
-    source: &Source,
-    client: &Client,
-    options: &RestoreOptions,
-) -> anyhow::Result<()> {
-    let is_partial = args.prefix.is_some() || client.mount() != BUILT_IN_MOUNT;
-    let latest = match source {
+async fn preview(args: &RestoreArgs, request: &Request, client: &Client) -> anyhow::Result<()> {
+    let is_partial = args.prefix.is_some() || args.secret.is_some() || client.mount() != BUILT_IN_MOUNT;
+    let open_prefix = request.options.prefix.as_deref().filter(|prefix| !prefix.ends_with('/'));
+    let latest = match &request.source {
         Source::File(_) => None,
         Source::Scheduled(chosen) => chosen.latest.as_ref(),
     };
@@ -141,17 +149,22 @@ async fn preview(
         warn_about_disabled_people(client).await;
     }
     let effects = if !args.yes || args.dry_run {
-        let effects = source.effects(client, options).await.map_err(with_hint)?;
+        let effects = request.effects(client).await?;
         ignore_broken_pipe(print_effects(&effects))?;
         Some(effects)
     } else if is_partial && args.scheduled.is_some() {
-        Some(source.effects(client, options).await.map_err(with_hint)?)
-    } else if latest.is_some_and(|latest| latest.own) {
+        Some(request.effects(client).await?)
+    } else if latest.is_some_and(|latest| latest.own) || open_prefix.is_some() {
         // A whole backup can be too large to preview. The restore itself reports any other error.
-        source.effects(client, options).await.ok()
+        request.effects(client).await.ok()
     } else {
         None
     };
+    if let Some((prefix, effects)) = open_prefix.zip(effects.as_ref())
+        && let Some(warning) = neighbors::warning(prefix, client.mount(), &affected_kinds(effects))
+    {
+        report_error(&printable(&warning));
+    }
     if !effects.as_ref().is_some_and(changes_nothing) {
         return Ok(());
     }
@@ -198,39 +211,63 @@ enum Source {
     Scheduled(scheduled::Chosen),
 }
 
-impl Source {
-    async fn effects(
-        &self,
-        client: &Client,
-        options: &RestoreOptions,
-    ) -> Result<RestoreEffects, ClientError> {
-        match self {
-            Source::File(file) => {
-                let effects = client.effects_of_restore(options, &|| file.upload()).await;
-                file.progress.finish_and_clear();
-                effects
+/// What the preview and the restore send.
+struct Request {
+    source: Source,
+    secret: Option<String>,
+    options: RestoreOptions,
+}
+
+impl Request {
+    async fn effects(&self, client: &Client) -> anyhow::Result<RestoreEffects> {
+        let options = &self.options;
+        self.finish(match (&self.source, &self.secret) {
+            (Source::File(file), None) => client.effects_of_restore(options, &|| file.upload()).await,
+            (Source::File(file), Some(name)) => {
+                client.effects_of_secret_restore(name, BackupSource::Upload(&|| file.upload()), options).await
             }
-            Source::Scheduled(chosen) => client.effects_of_scheduled_restore(&chosen.name, options).await,
-        }
+            (Source::Scheduled(chosen), None) => {
+                client.effects_of_scheduled_restore(&chosen.name, options).await
+            }
+            (Source::Scheduled(chosen), Some(name)) => {
+                client.effects_of_secret_restore(name, BackupSource::Scheduled(&chosen.name), options).await
+            }
+        })
     }
 
-    async fn restore(&self, client: &Client, options: &RestoreOptions) -> Result<Vec<String>, ClientError> {
-        match self {
-            Source::File(file) => {
-                let restored = client.restore(options, &|| file.upload()).await;
-                file.progress.finish_and_clear();
-                restored
+    async fn restore(&self, client: &Client) -> anyhow::Result<Vec<String>> {
+        let options = &self.options;
+        self.finish(match (&self.source, &self.secret) {
+            (Source::File(file), None) => client.restore(options, &|| file.upload()).await,
+            (Source::File(file), Some(name)) => {
+                client.restore_secret(name, BackupSource::Upload(&|| file.upload()), options).await
             }
-            Source::Scheduled(chosen) => client.restore_scheduled(&chosen.name, options).await,
+            (Source::Scheduled(chosen), None) => client.restore_scheduled(&chosen.name, options).await,
+            (Source::Scheduled(chosen), Some(name)) => {
+                client.restore_secret(name, BackupSource::Scheduled(&chosen.name), options).await
+            }
+        })
+    }
+
+    fn finish<T>(&self, result: Result<T, ClientError>) -> anyhow::Result<T> {
+        if let Source::File(file) = &self.source {
+            file.progress.finish_and_clear();
+        }
+        match result {
+            Err(error) if self.secret.is_some() && error.code() == Some(ErrorCode::UnknownParameter) => {
+                bail!(NO_SECRET_RESTORE)
+            }
+            result => result.map_err(with_hint),
         }
     }
 }
 
-fn print_restored(source: &Source, key_ids: &[String]) -> io::Result<()> {
+fn print_restored(source: &Source, secret: Option<&str>, key_ids: &[String]) -> io::Result<()> {
     let mut out = io::stdout().lock();
+    let part = secret.map(|name| format!("{} from ", printable(name))).unwrap_or_default();
     match source {
-        Source::File(file) => writeln!(out, "restored {}", file.path.display())?,
-        Source::Scheduled(chosen) => writeln!(out, "restored {}", printable(&chosen.name))?,
+        Source::File(file) => writeln!(out, "restored {part}{}", file.path.display())?,
+        Source::Scheduled(chosen) => writeln!(out, "restored {part}{}", printable(&chosen.name))?,
     }
     key_ids.iter().try_for_each(|key_id| writeln!(out, "the restored values require master key {key_id}"))
 }

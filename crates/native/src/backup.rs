@@ -98,8 +98,15 @@ struct RestoreQuery {
 }
 
 fn parse_restore(call: &mut Call) -> Result<RestoreQuery, AppError> {
-    let [dry_run, prefix, revive_tokens, unreadable, other_cluster, scheduled] =
-        call.query(["dry_run", "prefix", "revive_tokens", "unreadable", "other_cluster", "scheduled"])?;
+    let [dry_run, prefix, secret, revive_tokens, unreadable, other_cluster, scheduled] = call.query([
+        "dry_run",
+        "prefix",
+        "secret",
+        "revive_tokens",
+        "unreadable",
+        "other_cluster",
+        "scheduled",
+    ])?;
     let is_dry_run = parse_flag("dry_run", dry_run.as_deref())?;
     let revive_tokens = parse_flag("revive_tokens", revive_tokens.as_deref())?;
     let overrides = RestoreOverrides {
@@ -107,10 +114,12 @@ fn parse_restore(call: &mut Call) -> Result<RestoreQuery, AppError> {
         other_cluster: parse_flag("other_cluster", other_cluster.as_deref())?,
     };
     // Without this check, `mount=secret` would replace all mounts, and the access rules too.
-    if call.mount().is_built_in() && prefix.is_none() && call.take_mount_parameter()?.is_some() {
+    let is_partial = prefix.is_some() || secret.is_some();
+    if call.mount().is_built_in() && !is_partial && call.take_mount_parameter()?.is_some() {
         return Err(AppError::Invalid("restoring only the built-in mount requires a prefix".to_owned()));
     }
     let request = RestoreRequest::parse(prefix, revive_tokens, overrides)?;
+    let request = if let Some(name) = secret { request.of_secret(name)? } else { request };
     let request = if let Some(mount) = call.mount().id() { request.in_mount(mount)? } else { request };
     Ok(RestoreQuery { request, is_dry_run, scheduled })
 }

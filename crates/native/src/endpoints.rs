@@ -8,6 +8,7 @@ use hyperion_vault_api::access::{
     ShareInfo, SubjectListing,
 };
 use hyperion_vault_api::audit::{AuditHeads, AuditMatches, AuditPage, AuditStatus};
+use hyperion_vault_api::audit_discard::{AuditDiscard, AuditDiscardRequest};
 use hyperion_vault_api::audit_export::{AuditLines, AuditRange};
 use hyperion_vault_api::backup::{
     BACKUP_MEDIA_TYPE, RestoreEffects, RestorePlan, RestorePreview, ScheduledBackups,
@@ -272,6 +273,7 @@ endpoints! {
                 ("dry_run", Flag, "Return RestoreEffects without making changes"),
                 ("scheduled", Text, "Restore this backup from the node's destinations, without a request body"),
                 ("prefix", Text, "Restore only secrets with this name prefix"),
+                ("secret", Text, "Restore only the secret with exactly this name"),
                 ("revive_tokens", Flag, "Reinstate tokens that were revoked after the backup"),
                 ("unreadable", Flag, "Restore even if the KMS cannot decrypt some values"),
                 ("other_cluster", Flag, "Allow a backup from another cluster to replace existing secrets"),
@@ -313,6 +315,9 @@ endpoints! {
 
     ReadAuditHeads GET "/v1/admin/audit/heads" 200 Applied Token AuditHeads audit::read_heads(audit_heads):
         Spec::new("List the anchored audit log heads of all nodes", Token).response::<AuditHeads>();
+
+    DiscardAudit POST "/v1/admin/audit/discard" 200 Applied Token AuditDiscard audit::discard(audit_trails):
+        Spec::new("Delete audit segments that wait for an archive", Token).request::<AuditDiscardRequest>().response::<AuditDiscard>().errors(&[404]);
 
     ReviewAccess GET "/v1/admin/access" 200 Latest Token AccessReview access::review(access_review):
         Spec::new("Explain a subject's access to a path, or list everyone with access", Token)

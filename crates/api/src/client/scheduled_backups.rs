@@ -19,7 +19,7 @@ impl Client {
         name: &str,
         options: &RestoreOptions,
     ) -> Result<RestoreEffects, ClientError> {
-        read_json(self.execute(restore_request(name, options, true)).await?).await
+        read_json(self.execute(restore_request(name, &options.query(true), true)).await?).await
     }
 
     /// Like [`Client::restore`], for one of the [`Client::scheduled_backups`].
@@ -28,14 +28,13 @@ impl Client {
         name: &str,
         options: &RestoreOptions,
     ) -> Result<Vec<String>, ClientError> {
-        let response = self.execute(restore_request(name, options, false)).await?;
+        let response = self.execute(restore_request(name, &options.query(false), false)).await?;
         Ok(stream::kms_key_ids(response.headers()))
     }
 }
 
-fn restore_request(name: &str, options: &RestoreOptions, dry_run: bool) -> ApiRequest {
-    let mut query = options.query(dry_run);
-    query.push(("scheduled", name));
+pub(super) fn restore_request(name: &str, query: &[(&str, &str)], dry_run: bool) -> ApiRequest {
+    let query = [query, &[("scheduled", name)]].concat();
     let request = ApiRequest::once(Method::POST, Path::new("/v1/restore").with(&query));
     ApiRequest { is_idempotent: dry_run, timeout_class: TimeoutClass::Upload, ..request }
 }

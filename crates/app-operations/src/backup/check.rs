@@ -68,6 +68,12 @@ pub(super) async fn check(
     let (file, scanned) = read.await.map_err(AppError::internal)?;
     let ScannedBackup { verified, covered, rotations, has_external_work, names, projects } =
         scanned.map_err(refused)?;
+    // Restoring only a deleted secret of that name would erase today's.
+    if request.is_exact && !covered.has_visible {
+        return Err(AppError::Invalid(
+            "the backup has no secret with this name in this mount; check the name, or choose an earlier backup".to_owned(),
+        ));
+    }
     if is_partial {
         check_prefix(&covered)?;
     }
@@ -80,8 +86,7 @@ pub(super) async fn check(
     })?;
     let readability = backups.test_keys(&file, &verified.header, request).await?;
     let retention = Retention { taken_at: verified.header.time, now, period: backups.retention };
-    let prefix = request.prefix.clone().unwrap_or_default();
-    let environments = BackedUp::open(prefix, names, projects, &keys, verified.header.time);
+    let environments = BackedUp::open(request.clone(), names, projects, &keys, verified.header.time);
     Ok(CheckedBackup {
         file,
         verified,
@@ -144,6 +149,8 @@ struct RestoreSize {
     secrets: usize,
     /// Total ciphertext size of the selected versions.
     bytes: usize,
+    /// Whether any of the secrets was not deleted.
+    has_visible: bool,
 }
 
 fn scan(
@@ -166,6 +173,7 @@ fn scan(
         match record {
             ContentRecord::Secret(secret) if request.covers(&secret) => {
                 covered.secrets += 1;
+                covered.has_visible |= secret.hidden.is_none();
                 rotations.observe(&secret, now);
                 if is_partial && names.len() < PREFIX_RESTORE_SECRETS_MAX {
                     names.push(secret.name.visible());
@@ -229,7 +237,8 @@ mod tests {
     /// Regression test: without a byte limit, restoring 180 MB under one prefix blocked all requests for seconds.
     #[test]
     fn rejects_empty_or_oversized_prefix() {
-        let is_accepted = |secrets, bytes| check_prefix(&RestoreSize { secrets, bytes }).is_ok();
+        let is_accepted =
+            |secrets, bytes| check_prefix(&RestoreSize { secrets, bytes, has_visible: true }).is_ok();
         assert!(is_accepted(PREFIX_RESTORE_SECRETS_MAX, PREFIX_RESTORE_BYTES_MAX));
         assert!(!is_accepted(0, 0));
         assert!(!is_accepted(PREFIX_RESTORE_SECRETS_MAX + 1, 0));

@@ -16,6 +16,8 @@ use hyperion_vault_core::state::sealed::Sealable;
 use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::time::Timestamp;
 
+use super::RestoreRequest;
+
 /// Returns the record if it is that of a project, which may be sealed.
 pub(super) fn project_row(record: &ContentRecord) -> Option<StoredSetting> {
     let ContentRecord::Access(access) = record else { return None };
@@ -26,7 +28,7 @@ pub(super) fn project_row(record: &ContentRecord) -> Option<StoredSetting> {
 /// The secrets that a prefix selects, and the projects in their backup. It is empty for a full restore.
 #[derive(Clone)]
 pub(super) struct BackedUp {
-    prefix: String,
+    request: RestoreRequest,
     names: Vec<SecretName>,
     projects: Vec<Project>,
     taken_at: Timestamp,
@@ -34,7 +36,7 @@ pub(super) struct BackedUp {
 
 impl BackedUp {
     pub(super) fn open(
-        prefix: String,
+        request: RestoreRequest,
         names: Vec<SecretName>,
         rows: Vec<StoredSetting>,
         keys: &KeySet,
@@ -45,7 +47,7 @@ impl BackedUp {
             let ClusterSetting::Project(project) = row.setting else { return None };
             Some(*project)
         });
-        BackedUp { prefix, names, projects: projects.collect(), taken_at }
+        BackedUp { request, names, projects: projects.collect(), taken_at }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -81,7 +83,7 @@ impl BackedUp {
     /// Its secrets would return under the former name, without its roles and layers, and today's would be gone for good.
     fn check_not_renamed(&self, project: &Project, environment: &Environment) -> Result<(), AppError> {
         let place = project.path_of(&environment.name);
-        if !place.is_ok_and(|place| place.as_qualified().starts_with(&self.prefix)) {
+        if !place.is_ok_and(|place| self.request.covers_name(&place)) {
             return Ok(());
         }
         let was_backed_up = |former: &String| {

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::policy::Principal;
-use hyperion_vault_core::state::command::{BeginRestore, StageRecords, SwitchRestore};
+use hyperion_vault_core::state::command::{StageRecords, SwitchRestore};
 use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::table::restore::RestoreId;
@@ -124,11 +124,8 @@ fn compute(
     let id = RestoreId::default();
     let prefix = request.prefix.as_deref();
     let mut run = DryRun { rows: Rehearsal::over(&*view)?, now, chunks: 0, bytes: 0 };
-    run.apply(&Command::BeginRestore(BeginRestore {
-        id,
-        prefix: request.prefix.clone(),
-        revive_tokens: request.revive_tokens,
-    }))?;
+    run.apply(&request.begin_command(id))?;
+    let is_newer = checked.verified.header.feature_level > meta::feature_level(&*view)?;
     let is_own =
         meta::cluster(&*view)?.is_some_and(|cluster| cluster.id == checked.verified.header.cluster_id);
     let mut secrets = SecretComparison::new(&*view);
@@ -147,6 +144,10 @@ fn compute(
                 safeguards.keep(&mut record, &*view, &dependencies.grants)?;
             }
             let records = runtime.block_on(mount_keys.convert(vec![record]))?;
+            if is_newer {
+                let staging = Command::StageRecords(StageRecords { id, chunk: 0, records: records.clone() });
+                runtime.block_on(dependencies.replica.require_level(staging.level()))?;
+            }
             relist(&records, request.revive_tokens, &*view)?.map_or(Ok(()), |command| run.apply(&command))?;
             records
                 .into_iter()
@@ -164,7 +165,7 @@ fn compute(
 
     let after = run.rows.restored();
     let mut kinds = BTreeMap::from(Kind::BASIC.map(|kind| (kind, Difference::default())));
-    kinds.extend(secrets.finish(prefix.unwrap_or_default(), &after)?);
+    kinds.extend(secrets.finish(request, &after)?);
     if prefix.is_none() {
         let engines = &dependencies.engines;
         TableComparison { before: &*view, after: &after, now, is_own, engines, kinds: &mut kinds }.run()?;

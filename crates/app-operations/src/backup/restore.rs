@@ -13,7 +13,7 @@ use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::{CLUSTER_SETTING_BYTES_MAX, STAGED_BYTES_MAX, STAGED_RECORDS_MAX};
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::state::command::{
-    AbandonRestore, BeginRestore, EngineCommand, SetEnginePause, StageRecords, SwitchRestore, TimeCommand,
+    AbandonRestore, EngineCommand, SetEnginePause, StageRecords, SwitchRestore, TimeCommand,
 };
 use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::table::restore::{self, RestoreId};
@@ -82,12 +82,8 @@ impl Backups {
         audit: &mut AuditContext,
     ) -> Result<Vec<RequiredKmsKey>, AppError> {
         caller.authorize_admin()?;
-        check_own_admin_role(&*self.dependencies.replica.view(), caller)?;
         let _guard = self.restoring.try_lock().map_err(|_| AppError::from(Refusal::RestoreRunning))?;
-        let (checked, needs) = self.examine(file, request).await?;
-        if !request.overrides.unreadable {
-            checked.readability.refuse_unreadable()?;
-        }
+        let (checked, needs) = self.examine(caller, file, request).await?;
         let with_target = checked.rotations.with_target;
         if with_target > 0 && !self.is_own(&checked.verified)? && !self.pauses_engines(&checked)? {
             tracing::warn!(with_target, "restoring another cluster's secrets: {SHARED_TARGET_WARNING}");
@@ -105,6 +101,9 @@ impl Backups {
     }
 
     /// Returns the changes that [`Backups::restore`] would make, without applying them.
+    ///
+    /// # Errors
+    /// The refusal that the restore would get.
     pub async fn plan(
         &self,
         caller: &Principal,
@@ -112,7 +111,7 @@ impl Backups {
         request: &RestoreRequest,
     ) -> Result<Preview, AppError> {
         caller.authorize_admin()?;
-        let (checked, kms_keys) = self.examine(file, request).await?;
+        let (checked, kms_keys) = self.examine(caller, file, request).await?;
         let rotations = checked.rotations;
         let is_own = self.is_own(&checked.verified)?;
         let pauses_engines = self.pauses_engines(&checked)?;
@@ -122,23 +121,41 @@ impl Backups {
         Ok(Preview { changes, rotations, is_own, pauses_engines })
     }
 
-    /// Checks that the backup can be restored here, and finds the master keys that it requires.
+    /// Makes the checks of a restore and its dry run, and finds the master keys that the backup requires.
     async fn examine(
         &self,
+        caller: &Principal,
         file: SpooledBackup,
         request: &RestoreRequest,
     ) -> Result<(CheckedBackup, Vec<RequiredKmsKey>), AppError> {
-        let now = self.dependencies.replica.now(&self.dependencies.replica.view())?;
+        let replica = &self.dependencies.replica;
+        check_own_admin_role(&*replica.view(), caller)?;
+        replica.require_level(request.begin_command(RestoreId::default()).level()).await?;
+        self.refuse_second_restore().await?;
+        let now = replica.now(&replica.view())?;
         progress::report("verifying the backup", 0, None);
         let checked = check(file, self, request, now).await?;
         self.refuse_other_cluster(&checked, request)?;
         self.refuse_other_environment(&checked.environments, self.is_own(&checked.verified)?)?;
         let level = checked.verified.header.feature_level;
         if request.prefix.is_none() && level >= FIELD_LEVELS_SINCE {
-            self.dependencies.replica.require_level(level).await?;
+            replica.require_level(level).await?;
+        }
+        if !request.overrides.unreadable {
+            checked.readability.refuse_unreadable()?;
         }
         let needs = checked.readability.required(&checked.verified.trailer.kms_keys);
         Ok((checked, needs))
+    }
+
+    async fn refuse_second_restore(&self) -> Result<(), AppError> {
+        let replica = &self.dependencies.replica;
+        let is_staging = || restore::get(&*replica.view()).map(|state| state.staging.is_some());
+        if is_staging()? {
+            // This node may not have applied the end of the last one yet.
+            replica.barrier().await?;
+        }
+        if is_staging()? { Err(Refusal::RestoreRunning.into()) } else { Ok(()) }
     }
 
     /// Prevents overwriting secrets with another cluster's backup by mistake. An empty cluster accepts any backup. An
@@ -194,8 +211,7 @@ impl Backups {
         verified: &Verified,
         request: &RestoreRequest,
     ) -> Result<(), AppError> {
-        let RestoreRequest { prefix, revive_tokens, .. } = request.clone();
-        self.step(Command::BeginRestore(BeginRestore { id, prefix, revive_tokens })).await?;
+        self.step(request.begin_command(id)).await?;
         let log_index = verified.header.log_index;
         tracing::warn!(log_index, "restore started");
         reached("restore", "begun").await;

@@ -153,7 +153,7 @@ fn any_command() -> impl Strategy<Value = Command> {
 
 /// Uses two restore IDs, so that commands can match or conflict.
 fn any_restore_command() -> impl Strategy<Value = Command> {
-    let begin = BeginRestore { id: [0; 16], prefix: None, revive_tokens: true };
+    let begin = BeginRestore { id: [0; 16], prefix: None, revive_tokens: true, is_exact: None };
     prop_oneof![
         2 => (0..2_u8).prop_map(move |id| Command::BeginRestore(BeginRestore { id: [id; 16], ..begin.clone() })),
         1 => (0..2_u8, any::<u8>()).prop_map(|(id, byte)| {
@@ -335,7 +335,7 @@ async fn restore_changes_the_revisions_of_its_tables() {
         Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] }),
         Command::Bootstrap(Bootstrap { fingerprint: caller, mac: None }),
         create(1, 1),
-        Command::BeginRestore(BeginRestore { id, prefix: None, revive_tokens: true }),
+        Command::BeginRestore(BeginRestore { id, prefix: None, revive_tokens: true, is_exact: None }),
         Command::SwitchRestore(SwitchRestore { id, chunks: 0, caller }),
     ] {
         run = run.step(Step::Apply(vec![(1, command)])).await;

@@ -12,6 +12,7 @@ use hyperion_vault_core::state::table::{histories, kv_mounts, secrets};
 use hyperion_vault_core::state::{Rows, StateFault};
 
 use super::{Difference, Kind};
+use crate::backup::RestoreRequest;
 
 pub(super) struct SecretComparison<'a> {
     rows: &'a dyn Rows,
@@ -56,17 +57,22 @@ impl<'a> SecretComparison<'a> {
 
     pub(super) fn finish(
         mut self,
-        prefix: &str,
+        request: &RestoreRequest,
         after: &dyn Rows,
     ) -> Result<[(Kind, Difference); 2], AppError> {
         self.settle(None)?;
         let rows = self.rows;
         let mut deleted = Difference::default();
+        let prefix = request.prefix.as_deref().unwrap_or_default();
         let page = |last: Option<&Secret>, limit| {
             secrets::page_all(rows, prefix, last.map(|last| &last.name), limit)
         };
         for secret in Scan::new(page) {
             let secret = secret?;
+            // The selected names come first.
+            if !request.covers(&secret) {
+                break;
+            }
             let id = secret.id.as_bytes();
             if secret.is_deleted() && !self.backed_up.contains(id) {
                 deleted.removed.add(secret.name.visible().as_qualified());

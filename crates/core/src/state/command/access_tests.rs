@@ -117,7 +117,8 @@ impl Vault {
         caller: TokenFingerprint,
     ) -> Result<Effect, Refusal> {
         let id = [1; 16];
-        self.run(Command::BeginRestore(BeginRestore { id, prefix: None, revive_tokens })).unwrap();
+        self.run(Command::BeginRestore(BeginRestore { id, prefix: None, revive_tokens, is_exact: None }))
+            .unwrap();
         self.run(Command::StageRecords(StageRecords { id, chunk: 0, records })).unwrap();
         let switched = self.run(Command::SwitchRestore(SwitchRestore { id, chunks: 1, caller }));
         self.run(Command::SweepRestore(SweepRestore {})).unwrap();

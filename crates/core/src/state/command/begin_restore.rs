@@ -19,6 +19,9 @@ pub struct BeginRestore {
     pub prefix: Option<String>,
     #[n(2)]
     pub revive_tokens: bool,
+    /// See [`Staging::is_exact`].
+    #[n(3)]
+    pub is_exact: Option<bool>,
 }
 
 impl BeginRestore {
@@ -51,6 +54,7 @@ impl BeginRestore {
             revive_tokens: self.revive_tokens,
             chunks: 0,
             last_chunk_at: now,
+            is_exact: self.is_exact,
         }
     }
 }

@@ -195,7 +195,12 @@ fn key_is_removed_only_when_nothing_can_need_it() {
 
     let mut restoring = Vault { rows: vault.rows.clone() };
     restoring
-        .run(Command::BeginRestore(BeginRestore { id: [1; 16], prefix: None, revive_tokens: false }))
+        .run(Command::BeginRestore(BeginRestore {
+            id: [1; 16],
+            prefix: None,
+            revive_tokens: false,
+            is_exact: None,
+        }))
         .unwrap();
     assert_eq!(restoring.run(remove()), Err(Refusal::RestoreRunning));
 

@@ -149,7 +149,12 @@ impl Cluster {
         let prefix = mark.is_multiple_of(3).then(|| "a/".to_owned());
         let covered: Vec<_> =
             self.backup.iter().filter(|record| prefix.is_none() || is_under(record, "a/")).cloned().collect();
-        self.run(Command::BeginRestore(BeginRestore { id, prefix, revive_tokens: mark.is_multiple_of(2) }));
+        self.run(Command::BeginRestore(BeginRestore {
+            id,
+            prefix,
+            revive_tokens: mark.is_multiple_of(2),
+            is_exact: None,
+        }));
         for (chunk, records) in (0..).zip(covered.chunks(3)) {
             self.run(Command::StageRecords(StageRecords { id, chunk, records: records.to_vec() }));
         }
@@ -236,7 +241,15 @@ fn change(secret: &Secret, choice: u64, mark: u8) -> Command {
         14 | 15 => {
             let attempt = secret.pending().map(|pending| pending.attempts);
             let retry_after_ms = u64::from(mark) * 100;
-            Command::FailRotation(FailRotation { name, id, expected, attempt, fault, retry_after_ms })
+            Command::FailRotation(FailRotation {
+                name,
+                id,
+                expected,
+                attempt,
+                fault,
+                retry_after_ms,
+                discards_password: None,
+            })
         }
         16 => Command::ExpediteRotation(ExpediteRotation { name, id, expected }),
         17 => Command::ConfirmVersion(ConfirmVersion { name, id, expected }),

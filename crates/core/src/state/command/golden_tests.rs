@@ -199,7 +199,7 @@ fn level_5_additions() -> Vec<Proposal> {
 
 fn level_6_additions() -> Vec<Proposal> {
     let (id, caller) = ([6; 16], TokenFingerprint::of(b"ops"));
-    let begin = BeginRestore { id, prefix: Some("db/".to_owned()), revive_tokens: true };
+    let begin = BeginRestore { id, prefix: Some("db/".to_owned()), revive_tokens: true, is_exact: None };
     let commands = [
         Command::BeginRestore(begin),
         Command::StageRecords(StageRecords { id, chunk: 3, records: one_record_of_each_kind() }),
@@ -308,8 +308,15 @@ fn level_4_additions() -> Vec<Proposal> {
         ..set.clone()
     };
     let fault = RotationFault::Unreachable;
-    let fail =
-        FailRotation { name: name.clone(), id, expected, attempt: Some(2), fault, retry_after_ms: 1_500 };
+    let fail = FailRotation {
+        name: name.clone(),
+        id,
+        expected,
+        attempt: Some(2),
+        fault,
+        retry_after_ms: 1_500,
+        discards_password: None,
+    };
     let commands = [
         Command::CreateSecret(create),
         Command::UpdateSecret(set),

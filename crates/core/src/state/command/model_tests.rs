@@ -131,7 +131,8 @@ impl Vault {
     /// Restores `records` as [`caller`], which must be an admin token.
     pub(super) fn restore(&mut self, id: [u8; 16], prefix: Option<&str>, records: Vec<ContentRecord>) {
         let prefix = prefix.map(str::to_owned);
-        self.run(Command::BeginRestore(BeginRestore { id, prefix, revive_tokens: false })).unwrap();
+        self.run(Command::BeginRestore(BeginRestore { id, prefix, revive_tokens: false, is_exact: None }))
+            .unwrap();
         self.run(Command::StageRecords(StageRecords { id, chunk: 0, records })).unwrap();
         self.run(Command::SwitchRestore(SwitchRestore { id, chunks: 1, caller: caller() })).unwrap();
         self.run(Command::SweepRestore(SweepRestore {})).unwrap();

@@ -56,7 +56,7 @@ mod tests {
     #[test]
     fn no_version_is_unused_during_a_restore() {
         let mut rows: BTreeMap<Vec<u8>, Vec<u8>> = BTreeMap::new();
-        let begin = BeginRestore { id: [1; 16], prefix: None, revive_tokens: false };
+        let begin = BeginRestore { id: [1; 16], prefix: None, revive_tokens: false, is_exact: None };
         assert_eq!(begin.apply(Timestamp::EPOCH, &mut rows).unwrap(), Effect::Done.outcome());
         assert_eq!(request().apply(&mut rows).unwrap(), Effect::Done.outcome());
         let state = compaction::get(&rows).unwrap();

@@ -181,7 +181,7 @@ fn token_name(name: &str) -> TokenName {
 }
 
 fn whole() -> BeginRestore {
-    BeginRestore { id: ID, prefix: None, revive_tokens: false }
+    BeginRestore { id: ID, prefix: None, revive_tokens: false, is_exact: None }
 }
 
 fn confined_to(prefix: &str) -> BeginRestore {

@@ -56,7 +56,7 @@ impl SwitchRestore {
             return Ok(Refusal::TokenNotFound.outcome());
         };
         let switched = match &staging.prefix {
-            Some(prefix) => replace_prefix(self.id, prefix, now, rows)?,
+            Some(prefix) => replace_selected(self.id, prefix, staging.is_exact == Some(true), now, rows)?,
             None => replace_all(&staging, &caller, now, rows)?,
         };
         Ok(match switched {
@@ -139,15 +139,18 @@ fn mark_rewrap_incomplete(rows: &mut dyn RowsMut) -> Result<(), StateFault> {
     }
 }
 
-/// Replaces all secrets under `prefix`, including hidden ones, with the staged secrets.
-fn replace_prefix(
+/// Replaces the selected secrets, including hidden ones, with the staged secrets.
+fn replace_selected(
     id: RestoreId,
     prefix: &str,
+    is_exact: bool,
     now: Timestamp,
     rows: &mut dyn RowsMut,
 ) -> Result<Result<(), Refusal>, StateFault> {
     let limit = PREFIX_RESTORE_SECRETS_MAX.saturating_add(1);
-    let existing = secrets::page_all(rows, prefix, None, limit)?;
+    let mut existing = secrets::page_all(rows, prefix, None, limit)?;
+    // A name and its hidden forms sort before all longer names, so the limit cuts off none of them.
+    existing.retain(|secret| restore::selects(prefix, is_exact, &secret.name));
     let staged = secrets::page_all(&OtherSlot(rows), prefix, None, limit)?;
     if existing.len().max(staged.len()) > PREFIX_RESTORE_SECRETS_MAX {
         return Ok(Err(Refusal::RestorePrefixTooLarge));

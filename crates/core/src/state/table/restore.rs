@@ -3,11 +3,14 @@
 use minicbor::{Decode, Encode};
 
 use super::{Tag, key};
-use crate::name::TokenName;
+use crate::name::{SecretName, TokenName};
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 
 const RESTORE: &[u8] = b"restore";
+
+/// The first feature level at which a restore can select exactly one secret.
+pub const EXACT_RESTORE_SINCE: u32 = 18;
 
 /// Random ID of a restore.
 pub type RestoreId = [u8; 16];
@@ -43,6 +46,15 @@ pub struct Staging {
     /// When the latest chunk was staged, or the start time if there is none yet.
     #[n(4)]
     pub last_chunk_at: Timestamp,
+    /// `Some(true)` if `prefix` is a whole name, which selects no longer one. Requires [`EXACT_RESTORE_SINCE`].
+    #[n(5)]
+    pub is_exact: Option<bool>,
+}
+
+/// Whether a partial restore replaces the secret with this name. A deleted secret counts under its former name.
+#[must_use]
+pub fn selects(prefix: &str, is_exact: bool, name: &SecretName) -> bool {
+    name.as_qualified().strip_prefix(prefix).is_some_and(|rest| !is_exact || rest.is_empty())
 }
 
 /// A completed restore.

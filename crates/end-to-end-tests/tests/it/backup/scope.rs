@@ -36,6 +36,8 @@ async fn restores_only_given_prefix() {
         ("?prefix=", "prefix"),
         ("?prefix=/x", "prefix must not start or end"),
         ("?prefix=app/&revive_tokens=true", "cannot be combined with prefix"),
+        ("?prefix=app/&secret=app/a", "secret cannot be combined with prefix"),
+        ("?secret=app/a&revive_tokens=true", "secret cannot be combined with prefix or revive_tokens"),
         ("?dry_run=perhaps", "must be true or false"),
     ] {
         let message = refusal(restore(&vault, query, file.clone()).await, 400).await;
@@ -115,8 +117,10 @@ async fn undecryptable_values_require_opt_in() {
     let vault = Vault::start(&[]);
     put(&vault, "app/here", "three").await;
     let before = content(&vault).await;
-    let message = refusal(restore(&vault, "?other_cluster=true", file.clone()).await, 400).await;
-    assert!(message.contains("master keys that this vault cannot use: local:"), "{message}");
+    for query in ["?other_cluster=true", "?other_cluster=true&dry_run=true"] {
+        let message = refusal(restore(&vault, query, file.clone()).await, 400).await;
+        assert!(message.contains("master keys that this vault cannot use: local:"), "{message}");
+    }
     assert_eq!(content(&vault).await, before);
     assert_eq!(restore(&vault, "?unreadable=true&other_cluster=true", file).await.status(), 204);
     assert_eq!(expect(vault.request(Method::GET, "/v1/secrets/app/old"), 200).await["value"], "one");

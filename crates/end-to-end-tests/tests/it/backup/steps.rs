@@ -48,5 +48,5 @@ async fn stalled_restore_blocks_only_other_restores() {
     assert_eq!(response.status(), 409);
     assert!(response.text().await.unwrap().contains("another restore is running"));
     put(&vault, "a", "two").await;
-    assert_eq!(restore(&vault, "?dry_run=true", file).await.status(), 200);
+    assert_eq!(restore(&vault, "?dry_run=true", file).await.status(), 409);
 }

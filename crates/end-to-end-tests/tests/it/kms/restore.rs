@@ -58,7 +58,7 @@ async fn unreadable_replaced_mount_key_brings_no_row_back() {
     let (file, ciphertext) = replace_mount_key(&mut vault).await;
     let is_promised = async |vault: &Vault| {
         let request = vault
-            .admin(Method::POST, "/v1/restore?dry_run=true")
+            .admin(Method::POST, "/v1/restore?dry_run=true&unreadable=true")
             .header("content-type", "application/x-ndjson");
         expect(request.body(file.clone()), 200).await.to_string().contains("keys:deleted")
     };

@@ -30,10 +30,12 @@ mod private_ca;
 mod projects;
 mod resolver;
 mod routes;
+mod secret_restore;
 mod temporary;
 mod totp;
 mod transit;
 mod verdicts;
+mod warnings;
 
 use std::fs;
 

@@ -40,7 +40,7 @@ fn revoke(number: u8) -> Command {
 fn restore(number: u8, records: Vec<ContentRecord>) -> Vec<Command> {
     let id = [number; 16];
     vec![
-        Command::BeginRestore(BeginRestore { id, prefix: None, revive_tokens: true }),
+        Command::BeginRestore(BeginRestore { id, prefix: None, revive_tokens: true, is_exact: None }),
         Command::StageRecords(StageRecords { id, chunk: 0, records }),
         Command::SwitchRestore(SwitchRestore { id, chunks: 1, caller: TokenFingerprint::of(b"a") }),
         Command::SweepRestore(SweepRestore {}),

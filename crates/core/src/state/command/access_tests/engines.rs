@@ -279,7 +279,9 @@ fn newer_mount_stays_whole_or_goes() {
     vault.run(Command::PutClusterSetting(put_mount(1, "old", None, Some(MAC)))).unwrap();
     vault.run(Command::PutClusterSetting(put_mount(2, "db", None, Some(MAC)))).unwrap();
     let (id, caller) = ([2; 16], fingerprint(0));
-    vault.run(Command::BeginRestore(BeginRestore { id, prefix: None, revive_tokens: false })).unwrap();
+    vault
+        .run(Command::BeginRestore(BeginRestore { id, prefix: None, revive_tokens: false, is_exact: None }))
+        .unwrap();
     vault.run(Command::StageRecords(StageRecords { id, chunk: 0, records: backup })).unwrap();
     let switched = vault.run(Command::SwitchRestore(SwitchRestore { id, chunks: 1, caller }));
     assert_eq!(switched, Err(Refusal::MountPathTaken("db".to_owned())));
@@ -293,7 +295,9 @@ fn pause_begins_with_its_restore_and_lasts_until_resumed() {
     let (id, caller) = ([2; 16], fingerprint(0));
     let pause = Command::Engine(EngineCommand::SetPause(SetEnginePause::WithRestore(id)));
     assert_eq!(vault.run(pause.clone()), Err(Refusal::RestoreGone));
-    vault.run(Command::BeginRestore(BeginRestore { id, prefix: None, revive_tokens: false })).unwrap();
+    vault
+        .run(Command::BeginRestore(BeginRestore { id, prefix: None, revive_tokens: false, is_exact: None }))
+        .unwrap();
     vault.run(pause).unwrap();
     assert!(!is_paused(&vault));
     vault.run(Command::SwitchRestore(SwitchRestore { id, chunks: 0, caller })).unwrap();

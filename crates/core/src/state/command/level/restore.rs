@@ -10,9 +10,13 @@ use crate::state::feature_level::{
 };
 use crate::state::sealed::Sealable;
 use crate::state::table::facts::FACTS_SINCE;
+use crate::state::table::restore::EXACT_RESTORE_SINCE;
 
 levels! {
-    BeginRestore(RESTORE_SINCE) { id, prefix, revive_tokens }
+    BeginRestore(RESTORE_SINCE) {
+        id, prefix, revive_tokens,
+        is_exact => since(EXACT_RESTORE_SINCE, is_exact.is_some()),
+    }
     StageRecords(RESTORE_SINCE) { id, chunk, records => records.level() }
     SwitchRestore(RESTORE_SINCE) { id, chunks, caller }
     AbandonRestore(RESTORE_SINCE) { id }
