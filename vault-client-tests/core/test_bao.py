@@ -63,6 +63,15 @@ def test_policies_and_tokens(bao: Bao, root: Caller, path: str, name: str, tmp_p
     bao("policy", "delete", name)
 
 
+def test_path_help_shows_no_secret(bao: Bao, root: Caller, path: str) -> None:
+    root.put(f"secret/data/{path}", {"data": {"x": "the-value"}}).expect_status(200)
+    text = bao.run("path-help", "-format=table", f"secret/data/{path}").stdout
+    assert text.startswith(f"Request:        data/{path}\n")
+    assert "the-value" not in text
+    assert "/data/{path}" in bao("path-help", f"secret/data/{path}")["paths"]
+    assert "## PATHS" in bao.run("path-help", "-format=table", "secret").stdout
+
+
 def test_mounts(bao: Bao) -> None:
     bao.expect(having(**{"secret/": KV_MOUNT}), "secrets", "list")
     bao.expect(having(**{"token/": having(type="token", accessor=TEXT)}), "auth", "list")

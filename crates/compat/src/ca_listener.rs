@@ -15,7 +15,7 @@ use serde_json::json;
 use crate::reply::{HandlerResult, Reply};
 use crate::route::{Endpoint, NO_SUCH_PATH};
 use crate::route_match::RouteMatch;
-use crate::{VaultApi, engines};
+use crate::{VaultApi, engines, unsupported};
 
 /// Only OCSP requests have a body, and it takes about 100 bytes for each certificate.
 const BODY_BYTES_MAX: usize = 16 * 1024;
@@ -77,6 +77,7 @@ impl Frontend for CaApi {
             if !self.serves(endpoint) {
                 return Err(RequestError::NoSuchPath);
             }
+            unsupported::check_parameters(call)?;
             call.body_bytes_max = BODY_BYTES_MAX;
             let matched = RouteMatch::new(endpoint, call)?;
             Ok(engines::call(&self.0, &matched, call).await?.into_response(call.audit.request_id()))

@@ -21,12 +21,12 @@ use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::secrets::Secrets;
 use hyperion_vault_app::secrets::wrapping::Wrapping;
 use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_app_governance::review::AccessReview;
 use hyperion_vault_app_operations::audit::devices::AuditDevices;
 use hyperion_vault_app_operations::backup::Backups;
 use hyperion_vault_app_operations::cluster::Cluster;
 use hyperion_vault_app_operations::keys::replacement::KeyReplacement;
 use hyperion_vault_app_operations::readiness::Readiness;
-use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, FixedMount, Mount, MountId, NATIVE_ROOTS};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::token::TokenFingerprint;
@@ -36,17 +36,15 @@ use hyperion_vault_telemetry::metrics::Metrics;
 use percent_encoding::percent_decode_str;
 
 use crate::engines::EngineApi;
-use crate::kv::scan;
+use crate::intent::Intent;
 use crate::operation::Operation;
-use crate::query::is_list_query;
-use crate::reply::{HandlerResult, Reply};
+use crate::reply::HandlerResult;
 use crate::route::{Access, Endpoint, Mounted, Verb, resolve};
 use crate::route_match::RouteMatch;
-use crate::{auth, body_format, constraints, error, fallback, paging, revision, wrapping};
+use crate::{auth, body_format, constraints, error, fallback, paging, revision, unsupported, wrapping};
 
 const X_VAULT_TOKEN: HeaderName = HeaderName::from_static("x-vault-token");
 const X_VAULT_REQUEST: HeaderName = HeaderName::from_static("x-vault-request");
-const X_VAULT_NAMESPACE: HeaderName = HeaderName::from_static("x-vault-namespace");
 
 /// Path prefixes reserved for the Vault API.
 const PATH_PREFIXES: [&str; 5] = ["/v1/secret/", "/v1/sys/", "/v1/auth/", "/v1/cubbyhole/", "/v1/identity/"];
@@ -58,6 +56,7 @@ pub struct VaultApi {
     pub engines: EngineApi,
     pub mounts: AuthMounts,
     pub identities: Identities,
+    pub access_review: AccessReview,
     pub logins: Arc<Logins>,
     pub policies: Policies,
     pub password_policies: PasswordPolicies,
@@ -117,7 +116,7 @@ impl VaultApi {
     }
 
     /// Looks up a decoded path in the mount table.
-    fn locate(&self, path: &str) -> Result<Mounted, RequestError> {
+    pub(crate) fn locate(&self, path: &str) -> Result<Mounted, RequestError> {
         let rest = path.strip_prefix("/v1/").unwrap_or(path);
         let root = rest.split('/').next().unwrap_or_default();
         if let Some(fixed) = FixedMount::containing(rest) {
@@ -144,8 +143,13 @@ impl VaultApi {
     }
 
     async fn reply(&self, endpoint: Endpoint, call: &mut Call) -> HandlerResult {
-        if !is_root_namespace(&call.headers) {
-            return Ok(Reply::errors(404, ErrorCode::InvalidRequest, &["namespace not found"]));
+        if let Some(refusal) = unsupported::refusal(endpoint, call)? {
+            return Ok(refusal);
+        }
+        // Nothing below applies, because the request itself is not performed.
+        if endpoint.operation == Operation::ReadHelp {
+            let matched = RouteMatch::new(endpoint, call)?;
+            return endpoint.operation.handle(self, &matched, call).await;
         }
         if let Some(MountId::Cubbyhole(_)) = call.mount().id() {
             let owner = match call.used_token() {
@@ -173,7 +177,8 @@ impl VaultApi {
         }
         body_format::accept_form(endpoint, call);
         let wrap_ttl = wrapping::requested_ttl(&call.headers)?;
-        if wrap_ttl.is_some() {
+        if let Some(ttl) = wrap_ttl {
+            call.set_wrap_ttl(ttl);
             self.wrapping.announce(&wrapping::creator(self, call)?)?;
         }
         // The handler of engines does this itself, so that a rejection is audited under the right name.
@@ -223,7 +228,8 @@ impl Frontend for VaultApi {
     /// `bao kv` looks up the mount before every command, and clients send their current token with a login.
     fn spends_token_use(&self, endpoint: Endpoint) -> bool {
         use Operation as O;
-        let is_public = endpoint.engine.is_some() && endpoint.access == Access::Open;
+        let is_public = endpoint.access == Access::Open
+            && (endpoint.engine.is_some() || endpoint.operation == O::ReadHelp);
         let is_lookup = matches!(endpoint.operation, O::ReadMount | O::ListVisibleMounts | O::LookUpWrapping);
         let is_login = matches!(
             endpoint.operation,
@@ -274,8 +280,7 @@ fn decoded(path: &str) -> Result<Cow<'_, str>, RequestError> {
 }
 
 fn matched(method: &str, path: &str, query: Option<&str>, mounted: Mounted) -> MatchedRoute<Endpoint> {
-    let (row, parameter) = scan::resolve(method, query, path, &mounted)
-        .unwrap_or_else(|| resolve(method, is_list_query(query), path, &mounted));
+    let (row, parameter) = resolve(Intent::of(method, query.unwrap_or_default()), path, &mounted);
     let mount =
         if let Mounted::Kv(mount) | Mounted::Engine(mount, _) = mounted { mount } else { Mount::default() };
     MatchedRoute { route: &row.route, parameter, mount }
@@ -297,13 +302,6 @@ fn without_repeats(header: &[u8]) -> &[u8] {
     }
 }
 
-/// Only the root namespace exists. Clients spell it in several ways.
-fn is_root_namespace(headers: &HeaderMap) -> bool {
-    let namespace = headers.get(X_VAULT_NAMESPACE).map(|name| name.as_bytes().trim_ascii());
-    let namespace = namespace.map(|name| name.strip_suffix(b"/").unwrap_or(name));
-    matches!(namespace, None | Some(b"" | b"root"))
-}
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
@@ -321,15 +319,5 @@ mod tests {
             handles("/v1/kv/data/x", Some(X_VAULT_TOKEN)) && handles("/v1/kv/data/x", Some(X_VAULT_REQUEST))
         );
         assert!(!handles("/metrics", Some(X_VAULT_TOKEN)));
-    }
-
-    #[test]
-    fn accepts_only_root_namespace() {
-        let is_root = |name: &str| {
-            is_root_namespace(&[(X_VAULT_NAMESPACE, name.parse().unwrap())].into_iter().collect())
-        };
-        assert!(is_root("") && is_root("root") && is_root("root/") && is_root("/"));
-        assert!(!is_root("team") && !is_root("team/a"));
-        assert!(is_root_namespace(&HeaderMap::new()));
     }
 }

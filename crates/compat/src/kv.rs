@@ -9,13 +9,24 @@ pub(crate) mod subkeys;
 pub(crate) mod unversioned;
 pub(crate) mod versions;
 
+use hyperion_vault_core::mount::KvVersion;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_pipeline::{Call, RequestError};
 
 pub(crate) use response::object;
 
 use crate::error::invalid;
-use crate::fallback;
+use crate::{fallback, query};
+
+/// Whether a listing is to omit the secrets whose current version is deleted.
+fn excludes_deleted(call: &Call) -> Result<bool, RequestError> {
+    const EXCLUDE_DELETED: &str = "exclude_deleted";
+    if call.mount().version() != KvVersion::V2 {
+        return Ok(false);
+    }
+    query::check_flag(call.raw_query(), EXCLUDE_DELETED)?;
+    Ok(query::has_flag(call.raw_query(), EXCLUDE_DELETED))
+}
 
 /// Parses the secret name from the path and adds it to the audit record.
 fn secret_name(call: &mut Call) -> Result<SecretName, RequestError> {

@@ -17,7 +17,9 @@ mod error;
 mod fallback;
 mod form;
 mod frontend;
+mod help;
 mod identity;
+mod intent;
 mod kv;
 mod leases;
 mod metrics;
@@ -42,6 +44,7 @@ mod token;
 mod token_roles;
 mod token_view;
 mod tools;
+mod unsupported;
 mod wrapping;
 
 pub use ca_listener::CaApi;

@@ -2,20 +2,37 @@
 
 use std::borrow::Cow;
 
+use hyperion_vault_pipeline::RequestError;
 use percent_encoding::percent_decode_str;
 
+use crate::error::invalid;
+
 /// The parameter used by clients that cannot send the `LIST` method.
-const LIST: &str = "list";
+pub(crate) const LIST: &str = "list";
+/// The same for OpenBao's `SCAN`.
+pub(crate) const SCAN: &str = "scan";
 /// The values that Go's `strconv.ParseBool` accepts as true.
 const TRUE_VALUES: [&str; 6] = ["1", "t", "T", "true", "TRUE", "True"];
-
-pub(crate) fn is_list_query(query: Option<&str>) -> bool {
-    has_flag(query, LIST)
-}
+/// Those that it accepts as false, and the empty value, which counts as omitted.
+const FALSE_VALUES: [&str; 7] = ["0", "f", "F", "false", "FALSE", "False", ""];
 
 /// Whether the parameter `flag` is true.
-pub(crate) fn has_flag(query: Option<&str>, flag: &str) -> bool {
-    parameters(query.unwrap_or_default()).any(|(name, value)| name == flag && TRUE_VALUES.contains(&&*value))
+pub(crate) fn has_flag(query: &str, flag: &str) -> bool {
+    parameters(query).any(|(name, value)| name == flag && TRUE_VALUES.contains(&&*value))
+}
+
+/// Fails if the parameter `flag` is neither true nor false.
+pub(crate) fn check_flag(query: &str, flag: &str) -> Result<(), RequestError> {
+    let is_boolean = |value: &str| TRUE_VALUES.contains(&value) || FALSE_VALUES.contains(&value);
+    if parameters(query).any(|(name, value)| name == flag && !is_boolean(&value)) {
+        return Err(invalid(format!("{flag} must be true or false")));
+    }
+    Ok(())
+}
+
+/// Whether the parameter has a value that is not empty.
+pub(crate) fn is_given(query: &str, parameter: &str) -> bool {
+    parameters(query).any(|(name, value)| name == parameter && !value.is_empty())
 }
 
 /// Iterates over the decoded names and values.
@@ -56,10 +73,10 @@ mod tests {
     #[test]
     fn list_parameter_accepts_go_booleans() {
         for yes in ["list=true", "list=1", "after=x&list=True"] {
-            assert!(is_list_query(Some(yes)), "{yes}");
+            assert!(has_flag(yes, LIST), "{yes}");
         }
         for no in ["", "list", "list=false", "list=yes", "lists=true"] {
-            assert!(!is_list_query(Some(no)), "{no}");
+            assert!(!has_flag(no, LIST), "{no}");
         }
     }
 

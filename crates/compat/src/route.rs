@@ -9,22 +9,11 @@ use hyperion_vault_engine::{self as engine, Effect};
 use hyperion_vault_pipeline::{Admission, Freshness, Route};
 
 use self::Verb::{Delete, List, Patch, Read, Write};
-use crate::auth;
+use crate::intent::Intent;
+use crate::kv::scan;
 use crate::operation::Operation;
 use crate::operation::Operation as O;
-
-/// `is_list` is whether the query has `list=true`, which turns a `GET` into a `LIST`.
-fn verb_of(method: &str, is_list: bool) -> Option<Verb> {
-    Some(match method {
-        "GET" if is_list => List,
-        "GET" | "HEAD" => Read,
-        "LIST" => List,
-        "POST" | "PUT" => Write,
-        "PATCH" => Patch,
-        "DELETE" => Delete,
-        _ => return None,
-    })
-}
+use crate::{auth, help};
 
 pub(crate) const fn method_of(verb: Verb) -> &'static str {
     match verb {
@@ -90,7 +79,7 @@ pub struct Row {
     pub route: Route<Endpoint>,
 }
 
-const API_PREFIX: &str = "/v1/";
+pub(crate) const API_PREFIX: &str = "/v1/";
 
 const fn with_access(verb: Verb, pattern: &'static str, operation: Operation, access: Access) -> Row {
     let admission = match access {
@@ -381,6 +370,13 @@ pub(crate) static UNVERSIONED_ROWS: &[Row] = &[
 pub(crate) static NO_SUCH_PATH: Row = handler(Read, "/v1/{*}", O::RefusePath);
 static UNSUPPORTED_METHOD: Row = handler(Read, "/v1/{*}", O::RefuseVerb);
 
+/// Requests for help, on any path. Only the help of a path that needs no token is public.
+pub(crate) static HELP: Row = handler(Read, "/v1/{*}", O::ReadHelp);
+pub(crate) static PUBLIC_HELP: Row = {
+    let route = open(Read, "/v1/{*}", O::ReadHelp).route;
+    Row { verb: Read, route: Route { admission: Admission::Credentials, ..route } }
+};
+
 /// The part of the mount table that applies to a request.
 #[derive(Debug, Clone)]
 pub enum Mounted {
@@ -393,26 +389,42 @@ pub enum Mounted {
     Auth(usize),
 }
 
+impl Mounted {
+    pub(crate) fn is_versioned_kv(&self) -> bool {
+        matches!(self, Mounted::Kv(mount) if table_of(mount).1 == BUILT_IN_MOUNT)
+    }
+}
+
 /// Returns the route of a request and its path parameter, which is empty if the route has none. `path` is already decoded.
-#[must_use]
-pub fn resolve(method: &str, is_list: bool, path: &str, mounted: &Mounted) -> (&'static Row, String) {
+pub(crate) fn resolve(intent: Intent, path: &str, mounted: &Mounted) -> (&'static Row, String) {
+    let verb = match intent {
+        Intent::Help => return help::resolve(path, mounted),
+        Intent::Scan => return scan::resolve(path, mounted),
+        Intent::Perform(verb) => Some(verb),
+        Intent::Head => Some(Read),
+        Intent::Unsupported => None,
+    };
+    let is_head = intent == Intent::Head;
     let trimmed = path.trim_end_matches('/');
-    let verb = verb_of(method, is_list);
     let depth = if let Mounted::Auth(depth) = mounted { *depth } else { 1 };
-    if let Some(resolve_operation) = auth::resolve(verb.filter(|_| method != "HEAD"), trimmed, depth) {
+    if let Some(resolve_operation) = auth::resolve(verb.filter(|_| !is_head), trimmed, depth) {
         return resolve_operation;
     }
     let (rows, listed_path) = match mounted {
-        Mounted::Kv(mount) => rows_for(mount, trimmed),
+        Mounted::Kv(mount) => {
+            let (rows, root) = table_of(mount);
+            let rest = trimmed.get(API_PREFIX.len() + mount.path().len()..).unwrap_or_default();
+            (rows, Cow::from([API_PREFIX, root, rest].concat()))
+        }
         Mounted::Engine(mount, routes) => {
-            return resolve_in_engine(verb, method == "HEAD", trimmed, mount, routes);
+            return resolve_in_engine(verb, is_head, trimmed, mount, routes);
         }
         _ => (ROWS, trimmed.into()),
     };
     let mut is_known = false;
     for row in rows {
         let Some(parameter) = match_pattern(row.route.path, &listed_path) else { continue };
-        let has_method = method != "HEAD" || row.route.is_probe();
+        let has_method = !is_head || row.route.is_probe();
         if verb == Some(row.verb) && has_method {
             return (row, parameter.to_owned());
         }
@@ -442,19 +454,17 @@ fn resolve_in_engine(
     (fallback, path.strip_prefix(API_PREFIX).unwrap_or(path).to_owned())
 }
 
-/// Returns the table for a mount, and the path with the mount spelled as in that table.
-fn rows_for<'a>(mount: &Mount, path: &str) -> (&'static [Row], Cow<'a, str>) {
-    let rest = path.get(API_PREFIX.len() + mount.path().len()..).unwrap_or_default();
-    let (rows, root) = match (mount.id(), mount.version()) {
+/// Returns the table for a KV mount, and the path that stands for the mount in that table.
+pub(crate) fn table_of(mount: &Mount) -> (&'static [Row], &'static str) {
+    match (mount.id(), mount.version()) {
         (Some(MountId::Cubbyhole(_)), _) => (ROWS, CUBBYHOLE_MOUNT),
         (_, KvVersion::V1) => (UNVERSIONED_ROWS, UNVERSIONED_ROOT),
         (_, KvVersion::V2) => (ROWS, BUILT_IN_MOUNT),
-    };
-    (rows, [API_PREFIX, root, rest].concat().into())
+    }
 }
 
 /// Returns the path parameter if `path` matches `pattern`.
-fn match_pattern<'a>(pattern: &str, path: &'a str) -> Option<&'a str> {
+pub(crate) fn match_pattern<'a>(pattern: &str, path: &'a str) -> Option<&'a str> {
     let Some((before, after)) = pattern.split_once('{') else {
         return (pattern == path).then_some("");
     };
@@ -468,7 +478,8 @@ mod tests {
     use super::*;
 
     fn resolve_operation(method: &str, is_list: bool, path: &str) -> (Operation, String) {
-        let (row, parameter) = resolve(method, is_list, &format!("/v1/{path}"), &Mounted::Nowhere);
+        let intent = Intent::of(method, if is_list { "list=true" } else { "" });
+        let (row, parameter) = resolve(intent, &format!("/v1/{path}"), &Mounted::Nowhere);
         (row.route.endpoint.operation, parameter)
     }
 
@@ -516,9 +527,9 @@ mod tests {
     #[test]
     fn policy_path_equals_request_path() {
         for path in ["secret/data/a/b", "sys/auth/token/tune", "sys/mounts", "auth/token/create/ci"] {
-            let (row, parameter) = resolve("GET", false, &format!("/v1/{path}"), &Mounted::Nowhere);
+            let (row, parameter) = resolve(Intent::Perform(Read), &format!("/v1/{path}"), &Mounted::Nowhere);
             let (row, parameter) = match row.route.endpoint.operation {
-                O::RefuseVerb => resolve("POST", false, &format!("/v1/{path}"), &Mounted::Nowhere),
+                O::RefuseVerb => resolve(Intent::Perform(Write), &format!("/v1/{path}"), &Mounted::Nowhere),
                 _ => (row, parameter),
             };
             assert_eq!(row.route.endpoint.path(&Mount::default(), &parameter), path);

@@ -4,14 +4,15 @@ use hyperion_vault_app_governance::review::RouteRule;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::policy::{Capability, Operation as OnSecret, Requirement};
 
+use crate::intent::Intent;
 use crate::operation::Operation as O;
-use crate::route::{Access, Endpoint, Mounted, Verb, method_of, resolve};
+use crate::route::{Access, Endpoint, Mounted, Verb, resolve};
 
 /// Implements [`FixedRoutes`](hyperion_vault_app_governance::review::FixedRoutes).
 #[must_use]
 pub fn route_rule(verb: Verb, path: &str, mount: Option<&Mount>) -> Option<RouteRule> {
     let mounted = mount.cloned().map_or(Mounted::Nowhere, Mounted::Kv);
-    let (row, parameter) = resolve(method_of(verb), false, &format!("/v1/{path}"), &mounted);
+    let (row, parameter) = resolve(Intent::Perform(verb), &format!("/v1/{path}"), &mounted);
     let endpoint = row.route.endpoint;
     match endpoint.access {
         Access::Probe | Access::Open => Some(RouteRule::Public),

@@ -21,6 +21,7 @@ use crate::route_match::RouteMatch;
 use crate::{VaultApi, duration, kv};
 
 const X_VAULT_WRAP_TTL: HeaderName = HeaderName::from_static("x-vault-wrap-ttl");
+const X_VAULT_WRAP_FORMAT: HeaderName = HeaderName::from_static("x-vault-wrap-format");
 /// Maximum TTL of a wrapping token.
 const WRAP_TTL_MAX: Seconds = Seconds::new(32 * 86_400);
 
@@ -36,6 +37,7 @@ pub(crate) fn requested_ttl(headers: &HeaderMap) -> Result<Option<Seconds>, Requ
 }
 
 /// Stores a response and returns its wrapping token. Errors and empty responses are returned unchanged.
+/// So is a failure with data, such as a batch with one bad item, unless the caller's policies have wrapping limits.
 pub(crate) async fn wrap_reply(
     api: &VaultApi,
     reply: Reply,
@@ -44,7 +46,7 @@ pub(crate) async fn wrap_reply(
     call: &mut Call,
 ) -> HandlerResult {
     let (data, auth, accessor) = match &reply.content {
-        _ if reply.status != 200 => return Ok(reply),
+        _ if reply.status != 200 && !call.may_require_wrapping() => return Ok(reply),
         Content::Data { json, accessor, .. } => (Some(json.as_slice()), None, *accessor),
         Content::Auth { json, accessor } => (None, Some(json.as_slice()), *accessor),
         Content::Raw(..) | Content::Snapshot(_) => {
@@ -70,7 +72,8 @@ pub(crate) async fn wrap_reply(
         creator: creator(api, call)?,
         wrapped_accessor: accessor,
     };
-    Ok(info(&api.wrapping.wrap(new).await?))
+    let issued = api.wrapping.wrap(new).await?;
+    Ok(info(&issued, &call.headers))
 }
 
 pub(crate) fn creator<'a>(api: &VaultApi, call: &'a Call) -> Result<Creator<'a>, AppError> {
@@ -78,7 +81,7 @@ pub(crate) fn creator<'a>(api: &VaultApi, call: &'a Call) -> Result<Creator<'a>,
     Ok(call.used_token().map_or(Creator::Token(fingerprint), Creator::UsedToken))
 }
 
-fn info(IssuedOneTime { code, info: wrapped }: &IssuedOneTime) -> Reply {
+fn info(IssuedOneTime { code, info: wrapped }: &IssuedOneTime, headers: &HeaderMap) -> Reply {
     #[derive(Serialize)]
     struct Info<'a> {
         accessor: String,
@@ -97,7 +100,11 @@ fn info(IssuedOneTime { code, info: wrapped }: &IssuedOneTime) -> Reply {
         ttl: wrapped.ttl.get(),
         wrapped_accessor: wrapped.wrapped_accessor.map(|accessor| accessor.to_string()),
     });
-    let envelope = Envelope { wrap_info: Some(&json), ..Envelope::default() };
+    // A client that only passes the token on works with any format, so this is no error.
+    let wants_jwt = headers.get(X_VAULT_WRAP_FORMAT).is_some_and(|format| format == "jwt");
+    let warning = "X-Vault-Wrap-Format was ignored: the wrapping token works as usual, but is not a JWT";
+    let warnings = &Vec::from_iter(wants_jwt.then(|| warning.to_owned()));
+    let envelope = Envelope { wrap_info: Some(&json), warnings, ..Envelope::default() };
     Reply::new(200, Content::Bare(envelope.to_json()))
 }
 
@@ -127,7 +134,7 @@ pub(crate) async fn unwrap(api: &VaultApi, matched: &RouteMatch, call: &mut Call
         matched.authorize(call)?;
     }
     if let Some(ttl) = requested_ttl(&call.headers)? {
-        return Ok(info(&api.wrapping.unwrap_and_wrap(&token, ttl, &mut call.audit).await?));
+        return Ok(info(&api.wrapping.unwrap_and_wrap(&token, ttl, &mut call.audit).await?, &call.headers));
     }
     let content = api.wrapping.unwrap(&token, &mut call.audit).await?;
     let content = Content::Unwrapped(Zeroizing::new(content.expose().to_vec()));
@@ -171,5 +178,5 @@ pub(crate) async fn rewrap(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> H
     let token = wrapping_token(call).await?;
     let permit = call.principal()?.permit(Rewrap(()))?;
     let max_ttl = requested_ttl(&call.headers)?;
-    Ok(info(&api.wrapping.rewrap(&permit, &token, max_ttl, &mut call.audit).await?))
+    Ok(info(&api.wrapping.rewrap(&permit, &token, max_ttl, &mut call.audit).await?, &call.headers))
 }

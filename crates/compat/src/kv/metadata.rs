@@ -18,7 +18,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::response::{ListedVersion, metadata_map};
-use super::secret_name;
+use super::{excludes_deleted, secret_name};
 use crate::VaultApi;
 use crate::duration;
 use crate::error::invalid;
@@ -38,7 +38,12 @@ pub(crate) async fn list(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
         folder => format!("{folder}/"),
     };
     let Paging { after, limit } = Paging::parse(call.raw_query())?;
-    let keys = api.secrets.list_folder(&principal, &folder, after.as_deref(), limit).await?;
+    let keys = if excludes_deleted(call)? {
+        let all = api.secrets.list_folder(&principal, &folder, after.as_deref(), None).await?;
+        api.secrets.without_deleted(call.mount(), &folder, all, limit).await?
+    } else {
+        api.secrets.list_folder(&principal, &folder, after.as_deref(), limit).await?
+    };
     Ok(if keys.is_empty() { Reply::not_found() } else { Reply::json(&Keys { keys }) })
 }
 

@@ -5,9 +5,10 @@ use std::sync::LazyLock;
 use hyperion_vault_pipeline::Call;
 use serde::Serialize;
 
+use super::excludes_deleted;
 use crate::VaultApi;
+use crate::intent::Intent;
 use crate::operation::Operation;
-use crate::query::{has_flag, is_list_query};
 use crate::reply::{HandlerResult, Reply};
 use crate::route::{self, Mounted, ROWS, Row, UNVERSIONED_ROWS, Verb};
 use crate::route_match::RouteMatch;
@@ -22,19 +23,13 @@ static SCAN_ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
     listings.map(|row| route::handler(Verb::List, row.route.path, Operation::ScanSecrets)).collect()
 });
 
-pub(crate) fn is_scan(method: &str, query: Option<&str>) -> bool {
-    method == "SCAN" || (method == "GET" && has_flag(query, "scan") && !is_list_query(query))
-}
-
-/// Returns the route and the folder of a scan, or `None` for any other request.
-pub(crate) fn resolve(
-    method: &str,
-    query: Option<&str>,
-    path: &str,
-    mounted: &Mounted,
-) -> Option<(&'static Row, String)> {
-    let (listing, folder) = is_scan(method, query).then(|| route::resolve("LIST", false, path, mounted))?;
-    SCAN_ROWS.iter().find(|row| row.route.path == listing.route.path).map(|row| (row, folder))
+/// Returns the route and the folder of a scan. Every other path refuses it.
+pub(crate) fn resolve(path: &str, mounted: &Mounted) -> (&'static Row, String) {
+    let (listing, folder) = route::resolve(Intent::Perform(Verb::List), path, mounted);
+    match SCAN_ROWS.iter().find(|row| row.route.path == listing.route.path) {
+        Some(row) => (row, folder),
+        None => route::resolve(Intent::Unsupported, path, mounted),
+    }
 }
 
 /// Unlike a listing, an empty scan succeeds and has no `keys`.
@@ -46,6 +41,9 @@ pub(crate) async fn scan(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
     }
     let principal = call.principal()?;
     let folder = if call.parameter.is_empty() { String::new() } else { format!("{}/", call.parameter) };
-    let (keys, has_omitted) = api.secrets.scan_folder(&principal, &folder).await?;
+    let (mut keys, has_omitted) = api.secrets.scan_folder(&principal, &folder).await?;
+    if excludes_deleted(call)? {
+        keys = api.secrets.without_deleted(call.mount(), &folder, keys, None).await?;
+    }
     Ok(Reply::json(&Keys { keys }).with_warnings(has_omitted.then(|| OMITTED.to_owned())))
 }

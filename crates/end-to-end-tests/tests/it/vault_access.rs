@@ -20,6 +20,7 @@ mod password_policies;
 mod quotas;
 mod real_setups;
 mod renewal;
+mod request_options;
 mod roles_and_policies;
 mod scan;
 mod token_limits;
