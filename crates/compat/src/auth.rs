@@ -161,7 +161,7 @@ pub(crate) async fn log_in(api: &VaultApi, matched: &RouteMatch, call: &mut Call
         Err(LoginError::NotAdmitted { reason, .. })
             if api.logins.declaration(mounted.method()).refuses_as_denied =>
         {
-            Ok(Reply::errors(403, ErrorCode::Denied, &[&reason]))
+            Ok(Reply::errors(403, ErrorCode::Denied, &[&format!("permission denied: {reason}")]))
         }
         Err(LoginError::NeedsSecondFactor(challenge)) => {
             Box::pin(mfa::login::challenge(api, &challenge, call)).await

@@ -35,7 +35,10 @@ pub(crate) async fn for_accessor(api: &VaultApi, matched: &RouteMatch, call: &mu
 }
 
 fn look_up(api: &VaultApi, which: &TokenRef<'_>, fields: &Fields<'_>, call: &Call) -> HandlerResult {
-    let bearer = api.service_tokens.find(which)?.ok_or_else(|| invalid("invalid token or accessor"))?;
+    // Clients look for the words "invalid accessor".
+    let hint = if matches!(which, TokenRef::Token(_)) { "" } else { " (invalid accessor)" };
+    let bearer = api.service_tokens.find(which)?;
+    let bearer = bearer.ok_or_else(|| invalid(format!("invalid token or accessor{hint}")))?;
     let acl = call.acl_for(&bearer)?;
     capabilities_reply(&acl, fields)
 }

@@ -346,7 +346,10 @@ pub(crate) async fn read_tuning(api: &VaultApi, matched: &RouteMatch, call: &mut
         MountPath::Auth(name) => api.mounts.login(name)?.as_ref().map(auth_mount),
     };
     let mount = mount.ok_or_else(|| {
-        rejected(ErrorCode::MountNotFound, "cannot fetch sysview for this path: nothing is mounted there")
+        // Clients look for Vault's words, which are the last ones.
+        let message =
+            "cannot fetch sysview for this path: nothing is mounted there (cannot fetch sysview for path)";
+        rejected(ErrorCode::MountNotFound, message)
     })?;
     let inherited = match path {
         MountPath::Auth(name) if name != TOKEN_MOUNT => LOGIN_TTL_DEFAULT,

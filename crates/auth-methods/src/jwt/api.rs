@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use hyperion_vault_auth::Verb::{Read, Write};
 use hyperion_vault_auth::inert::{self, Kind};
 use hyperion_vault_auth::{AuthError, Request, Response, merged};
-use hyperion_vault_core::auth::{AuthName, JwtConfig, JwtRole, SettingKind};
+use hyperion_vault_core::auth::{AuthName, JwtConfig, JwtKeys, JwtRole, SettingKind};
 use hyperion_vault_engine::Inputs;
 use hyperion_vault_engine::fields::Fields;
 use serde_json::{Value, json};
@@ -91,8 +91,13 @@ async fn write_config(issuer_keys: &IssuerKeys, request: &mut Request<'_>) -> Re
         None => drop(public_keys(&config)?),
         Some(source) => {
             let fetched = issuer_keys.force_refresh(&source).await;
-            let has_keys = fetched
-                .map_err(|error| AuthError::Invalid(format!("failed to fetch the issuer's keys: {error}")))?;
+            // Nomad and setup scripts look for Vault's names of these checks.
+            let url = if matches!(config.keys, JwtKeys::Jwks(_)) { "jwks URL" } else { "oidc discovery URL" };
+            let has_keys = fetched.map_err(|error| {
+                AuthError::Invalid(format!(
+                    "error checking {url}: failed to fetch the issuer's keys: {error}"
+                ))
+            })?;
             if !has_keys {
                 request.target.warn(NO_KEY_WARNING.to_owned());
             }

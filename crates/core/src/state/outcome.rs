@@ -234,7 +234,8 @@ pub enum Refusal {
     RoleIdTaken,
     #[error("the secret ID is invalid or has no uses left")]
     SecretIdGone,
-    #[error("the role already has this secret ID")]
+    // Scripts that can run twice look for Vault's words.
+    #[error("the role already has this secret ID (SecretID is already registered)")]
     SecretIdExists,
     #[error("the secret ID's data is too large, or the maximum number of secret IDs has been reached")]
     TooManySecretIds,

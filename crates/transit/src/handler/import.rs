@@ -41,7 +41,9 @@ pub(crate) async fn import(host: &dyn Host, request: &Request<'_>) -> Result<Res
     validate_name(name)?;
     require(
         NamedKey::load(host, name)?.is_none(),
-        "the import path cannot be used with an existing key; use import_version to rotate an imported key",
+        // Clients look for the words "use import-version".
+        "the import path cannot be used with an existing key; use import_version to rotate an imported key \
+         (with `vault transit`, use import-version)",
     )?;
     let mut key = Key {
         is_imported: true,

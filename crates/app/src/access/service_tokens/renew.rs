@@ -35,7 +35,7 @@ impl ServiceTokens {
         audit: &mut AuditContext,
     ) -> Result<(ServiceToken, Option<String>), AppError> {
         let bearer = self.find(&TokenRef::selected(*permit.target(), permit.caller())?)?;
-        let bearer = bearer.ok_or_else(|| AppError::Invalid("token not found".to_owned()))?;
+        let bearer = bearer.ok_or_else(|| not_found(*permit.target()))?;
         super::batch::refuse(&bearer, "be renewed")?;
         let now = self.now()?;
         // The token that restored a backup without its auth method stays valid for a while, but can't be renewed.
@@ -138,6 +138,15 @@ pub(super) fn token_role_refusal(role: Option<&TokenRole>, grant: &TokenGrant) -
 
 pub(crate) fn renewal_refused(reason: impl Display) -> AppError {
     AppError::Invalid(format!("cannot renew the token: {reason}"))
+}
+
+/// Nomad looks for "token not found", and Terraform for "invalid accessor".
+fn not_found(selector: call::TokenSelector<'_>) -> AppError {
+    let message = match selector {
+        call::TokenSelector::Own | call::TokenSelector::Token(_) => "token not found",
+        call::TokenSelector::Accessor(_) => "token not found: invalid accessor",
+    };
+    AppError::Invalid(message.to_owned())
 }
 
 /// Vault's clients match this text.
