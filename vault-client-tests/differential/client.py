@@ -82,7 +82,7 @@ class Client:
         return Response(status, _substitute(body, self._symbols), body)
 
     def _headers(self, step: Step) -> dict[str, str]:
-        headers = {"X-Vault-Request": "true"}
+        headers = {"X-Vault-Request": "true"} | (step.headers or {})
         if token := self._values.get(step.caller, step.caller):
             headers |= {"Authorization": f"Bearer {token}"} if step.alternate_form else {"X-Vault-Token": token}
         if step.wrap_ttl:

@@ -3,6 +3,7 @@
 import re
 from typing import Any
 
+from . import phrases
 from .step import HOUR_SECS, Exchange, Object, Response, Step
 
 # These describe the server itself, or settings that are tested through their logins.
@@ -35,7 +36,9 @@ def mismatches(exchange: Exchange) -> Mismatches:
     if openbao["status"] != vault["status"]:
         return {"status": exchange.statuses}
     if openbao == vault:
-        # A warning turns 204 into 200, and warnings aren't compared.
+        if missing := phrases.mismatches(exchange):
+            return missing
+        # A warning turns 204 into 200, and other warnings aren't compared.
         has_warning = exchange.openbao.warns("") or exchange.vault.warns("")
         return {} if has_warning or exchange.openbao.status == exchange.vault.status else {"status": exchange.statuses}
     pairs = {name: (openbao.get(name), vault.get(name)) for name in sorted(openbao | vault)}

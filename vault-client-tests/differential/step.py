@@ -40,6 +40,8 @@ class Step:
     route: str = ""
     # Whether the connection presents the client certificate.
     has_certificate: bool = False
+    # In addition to those that follow from the other fields.
+    headers: dict[str, str] | None = None
 
     def field(self, name: str) -> Any:
         return (self.body or {}).get(name)
@@ -52,6 +54,7 @@ class Step:
             "" if self.source == LOCALHOST else f"from {self.source}",
             "with a certificate" if self.has_certificate else "",
             self.wrap_ttl and f"wrapped for {self.wrap_ttl}",
+            f"with {self.headers}" if self.headers else "",
         ]
         return " ".join(filter(None, parts))
 

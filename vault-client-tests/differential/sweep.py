@@ -4,7 +4,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator
 
-from . import auth_moves, renewals, routes
+from . import auth_moves, cross_signing, phrase_cases, phrases, renewals, request_options, routes, wrapping_limits
 from .client import Client
 from .compare import IGNORED, Mismatches
 from .deliberate_statuses import is_deliberate
@@ -29,6 +29,8 @@ class SetupError(Exception):
 def sweep(pair: Clients, reference: str) -> tuple[int, list[Difference]]:
     """Returns the number of requests, and the differences that aren't deliberate. The servers must be new."""
     results = [*_results(pair, reference), *auth_moves.results(pair), *renewals.results(pair)]
+    results += [*phrase_cases.results(pair), *request_options.results(pair, reference)]
+    results += [*wrapping_limits.results(pair), *cross_signing.results(pair)]
     differences = []
     for exchange, found in results:
         if unexplained := {name: each for name, each in found.items() if not is_deliberate(reference, exchange, name)}:
@@ -40,6 +42,8 @@ def mismatches(exchange: Exchange, *, is_unset: bool) -> Mismatches:
     """An unset configuration must have each of the reference's fields. `null`, `[]` and no field all differ."""
     if exchange.openbao.status != exchange.vault.status:
         return {"status": exchange.statuses}
+    if missing := phrases.mismatches(exchange):
+        return missing
     if not is_unset or exchange.step.method not in READS or SERVER_STATE.fullmatch(exchange.step.path):
         return {}
     expected, actual = exchange.openbao.section("data"), exchange.vault.section("data")
