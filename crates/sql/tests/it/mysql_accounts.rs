@@ -128,6 +128,11 @@ async fn rotates_static_and_own_passwords() {
         admin.rotate(partly, "app", "Validated-6", false).await.unwrap_err().fault,
         RotationFault::Refused
     );
+    // A retry would set this password, so it must not be in a statement that is bound to fail.
+    server.sql("REVOKE CREATE USER ON *.* FROM vault");
+    let denied = admin.rotate("", "app", "Unpermitted-7", false).await.unwrap_err();
+    assert_eq!(denied.fault, RotationFault::NotPermitted);
+    assert!(server.log().contains("Validated-5") && !server.log().contains("Unpermitted-7"));
 }
 
 /// Regression test: test logins with refused passwords made the server lock the application's account.
