@@ -8,6 +8,7 @@ pub mod audit_device;
 pub mod auth;
 pub mod boxed;
 pub mod client_address;
+pub mod duration;
 pub mod engine_row;
 pub mod error_code;
 pub mod full_path;

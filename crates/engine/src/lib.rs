@@ -6,7 +6,6 @@
 
 mod account_use;
 mod authority;
-pub mod duration;
 mod error;
 mod field;
 pub mod fields;
@@ -42,6 +41,7 @@ pub use authority::{
 pub use error::EngineError;
 pub use field::{Field, FieldKind, Prominence, heading};
 pub use host::{Host, MountInfo, offload};
+pub use hyperion_vault_core::duration;
 pub use input::{Input, Inputs, Span, WriteOnly};
 pub use lease::{LEASE_SETUP_MAX, Lease, LeaseLimits, NewLease};
 pub use listing::{list_described, list_names};

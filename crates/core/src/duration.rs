@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use hyperion_vault_core::time::Seconds;
+use crate::time::Seconds;
 
 /// The duration is malformed or out of range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -20,7 +20,7 @@ const UNITS: [(&str, u128); 8] = [
     ("h", 3_600 * 1_000_000_000),
     ("d", 86_400 * 1_000_000_000),
 ];
-const NANOS_PER_SECOND: u128 = 1_000_000_000;
+pub(crate) const NANOS_PER_SECOND: u128 = 1_000_000_000;
 /// Maximum number of digits after the decimal point.
 const FRACTION_DIGITS_MAX: usize = 9;
 
@@ -29,12 +29,16 @@ const FRACTION_DIGITS_MAX: usize = 9;
 /// # Errors
 /// [`InvalidDuration`].
 pub fn parse(text: &str) -> Result<Seconds, InvalidDuration> {
+    u64::try_from(parse_nanos(text)? / NANOS_PER_SECOND).map(Seconds::new).map_err(|_| InvalidDuration)
+}
+
+pub(crate) fn parse_nanos(text: &str) -> Result<u128, InvalidDuration> {
     let text = text.trim();
     if text.is_empty() {
-        return Ok(Seconds::ZERO);
+        return Ok(0);
     }
     if text.bytes().all(|byte| byte.is_ascii_digit()) {
-        return text.parse().map(Seconds::new).map_err(|_| InvalidDuration);
+        return Ok(u128::from(text.parse::<u64>().map_err(|_| InvalidDuration)?) * NANOS_PER_SECOND);
     }
     let mut rest = text;
     let mut nanos = 0_u128;
@@ -43,7 +47,7 @@ pub fn parse(text: &str) -> Result<Seconds, InvalidDuration> {
         nanos = nanos.checked_add(part).ok_or(InvalidDuration)?;
         rest = after;
     }
-    u64::try_from(nanos / NANOS_PER_SECOND).map(Seconds::new).map_err(|_| InvalidDuration)
+    Ok(nanos)
 }
 
 /// Parses one number and its unit. Returns the nanoseconds and the remaining input.
