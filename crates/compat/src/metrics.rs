@@ -16,6 +16,9 @@ use crate::{VaultApi, query};
 
 pub(crate) async fn read(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
     matched.authorize(call)?;
+    if call.may_require_wrapping() {
+        return Err(invalid("metrics can't be wrapped"));
+    }
     let accepted = call.headers.get(ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let is_text = match query::value(call.raw_query(), "format").as_deref() {
         Some("prometheus") => true,

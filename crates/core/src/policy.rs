@@ -36,6 +36,7 @@ mod served_version;
 mod template;
 mod unversioned;
 mod watching;
+mod wrapping;
 
 use std::sync::Arc;
 
@@ -62,6 +63,7 @@ pub use reviewing::{REVIEW_PATH, ReviewPermit};
 pub use rule_path::RulePathError;
 pub use template::TemplateValues;
 pub use watching::Watcher;
+pub use wrapping::{WRAPPING_LIMITS_SINCE, WrappingLimits};
 
 use crate::grant::{self, GrantMac};
 use crate::identity::CallerEntity;
@@ -263,7 +265,8 @@ impl Principal {
     /// [`Denied`] unless all are granted.
     pub fn authorize_all(&self, operations: &[Operation], name: &SecretName) -> Result<SecretPermit, Denied> {
         if let Some(missing) = operations.iter().find(|operation| !self.may(**operation, name)) {
-            return Err(Denied::on_secret(*missing, &self.mount, name));
+            let unwrapped = self.wrapping_denial(*missing, name);
+            return Err(unwrapped.unwrap_or_else(|| Denied::on_secret(*missing, &self.mount, name)));
         }
         let writes =
             operations.iter().any(|operation| matches!(operation, Operation::Update | Operation::Patch));
@@ -370,6 +373,8 @@ mod role_tests;
 mod template_tests;
 #[cfg(test)]
 mod watching_tests;
+#[cfg(test)]
+mod wrapping_tests;
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]

@@ -25,7 +25,7 @@ use crate::body::{BodyError, BodyLimits, REQUEST_BODY_BYTES_MAX, read_body};
 use crate::caller::Guard;
 use crate::error::RequestError;
 use crate::freshness::Consistency;
-use crate::parameters::RequestParameters;
+use crate::parameters::{RequestParameters, Wrapping};
 use crate::query::{decode, duplicate_parameter, parameter_name, single};
 use crate::token::PresentedToken;
 
@@ -58,6 +58,8 @@ pub struct Call {
     pub(crate) used_token: Option<UsedToken>,
     /// Set by a frontend that can check parameter constraints.
     pub(crate) parameters: Option<RequestParameters>,
+    /// Set by a frontend that wraps the response.
+    pub(crate) wrapping: Option<Wrapping>,
     /// The authority of the request target, which replaces `Host` in HTTP/2.
     pub(crate) authority: Option<Authority>,
     /// Whether the route accepts `?consistency=`.
@@ -104,6 +106,7 @@ impl Call {
             token,
             used_token: None,
             parameters: None,
+            wrapping: None,
             authority: head.uri.authority().cloned(),
             takes_consistency: false,
             target: head.uri.path_and_query().cloned(),

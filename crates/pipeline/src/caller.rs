@@ -110,7 +110,7 @@ impl Call {
             return Ok(Reader::Token(Box::new(self.principal()?)));
         }
         let reader = self.guard.access.admit_reader(self.token.as_ref(), self.client, &mut self.audit)?;
-        if matches!(reader, Reader::Address) {
+        if matches!(reader, Reader::Address(_)) {
             self.check_host()?;
         }
         Ok(reader)

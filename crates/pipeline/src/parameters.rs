@@ -1,7 +1,8 @@
-//! Checks a request's parameters against the caller's policies, each time the caller is authenticated.
+//! Checks a request's parameters and its response wrapping against the caller's policies, each time the caller is authenticated.
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::policy::{ParameterRules, Principal};
+use hyperion_vault_core::time::Seconds;
 
 use crate::call::Call;
 
@@ -11,7 +12,24 @@ pub(crate) struct RequestParameters {
     accepts: Box<dyn Fn(&ParameterRules) -> bool + Send + Sync>,
 }
 
+pub(crate) struct Wrapping {
+    ttl: Seconds,
+    /// Whether the caller's policies have wrapping limits.
+    may_be_required: bool,
+}
+
 impl Call {
+    /// Promises that the response is wrapped. Without this, a rule with wrapping limits grants nothing.
+    pub fn set_wrap_ttl(&mut self, ttl: Seconds) {
+        self.wrapping = Some(Wrapping { ttl, may_be_required: false });
+    }
+
+    /// Whether the request may have been allowed only because its response is wrapped.
+    #[must_use]
+    pub fn may_require_wrapping(&self) -> bool {
+        self.wrapping.as_ref().is_some_and(|wrapping| wrapping.may_be_required)
+    }
+
     /// Returns whether the request's token is valid and its rule for `path` has parameter constraints.
     #[must_use]
     pub fn has_constraints_on(&self, path: &str) -> bool {
@@ -30,7 +48,11 @@ impl Call {
         self.parameters = Some(RequestParameters { path, accepts: Box::new(accepts) });
     }
 
-    pub(crate) fn check_parameters(&mut self, principal: Principal) -> Result<Principal, AppError> {
+    pub(crate) fn check_parameters(&mut self, mut principal: Principal) -> Result<Principal, AppError> {
+        if let Some(wrapping) = &mut self.wrapping {
+            wrapping.may_be_required |= principal.acl.has_wrapping_limits();
+            principal.acl = principal.acl.wrapped_for(wrapping.ttl);
+        }
         let Some(RequestParameters { path, accepts }) = &self.parameters else { return Ok(principal) };
         let Ok(acl) = principal.acl.for_request(path, accepts) else {
             self.audit.detail("parameters not allowed");

@@ -16,7 +16,7 @@ impl Call {
     /// Admits the client as a reader, and returns a function that authenticates it against later states. Unlike in a
     /// read, a token must be valid even if the address alone is sufficient.
     pub fn watcher(&mut self, mounts: &Arc<SecretMounts>) -> Result<Authenticate, RequestError> {
-        let is_by_address = matches!(self.reader()?, Reader::Address);
+        let is_by_address = matches!(self.reader()?, Reader::Address(_));
         // Locked-out addresses get this far, and `optional_principal` keeps them from guessing tokens.
         if is_by_address && self.has_token() && self.optional_principal()?.is_none() {
             let detail = "invalid token for a watch";

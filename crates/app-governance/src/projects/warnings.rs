@@ -1,10 +1,12 @@
 //! Warns about the roles and policies whose effect changes because a secret gets a name.
 
+use std::sync::Arc;
+
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::scan::scan_table;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::{Acl, Action, Operation, Policy, Role};
+use hyperion_vault_core::policy::{Acl, Action, Attempt, Decision, Operation, Policy, Role};
 use hyperion_vault_core::state::table::policies::StoredPolicy;
 use hyperion_vault_core::state::table::roles;
 
@@ -45,16 +47,23 @@ impl Planner<'_, '_> {
         for stored in scan_table::<StoredPolicy>(&**view).small_pages() {
             let stored = stored?;
             let Ok(policy) = Policy::parse(&stored.text) else { continue };
-            let acl = Acl::of_policy_alone(&policy, built_in);
-            let reads = |name: &SecretName| !acl.is_admin() && acl.allows_in(mount, Operation::Read, name);
+            let acl = Arc::new(Acl::of_policy_alone(&policy, built_in));
+            let reads = |name: &SecretName| {
+                let read =
+                    Attempt::Secret { mount: mount.clone(), operation: Operation::Read, name: name.clone() };
+                !acl.is_admin() && acl.decide(&read) != Decision::Denied
+            };
             for effect in effects(names, reads, reads) {
                 self.warn(format!("the policy {} {effect}", stored.name));
             }
             let folder = self.permit.folder();
             let is_rename = names.iter().any(|(old, _)| old.is_some());
-            if is_rename && policy.has_denials() && stored.text.contains(&format!("/{folder}")) {
+            if let Some(restriction) = policy.restriction()
+                && is_rename
+                && stored.text.contains(&format!("/{folder}"))
+            {
                 self.warn(format!(
-                    "the policy {} names {folder} and has deny rules, which do not follow a rename",
+                    "the policy {} names {folder} and has {restriction}, which do not follow a rename",
                     stored.name
                 ));
             }

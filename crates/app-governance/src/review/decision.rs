@@ -7,7 +7,9 @@ use hyperion_vault_app::access::identity::with_temporary_roles;
 use hyperion_vault_app::access::logins::check_field_rule;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::mount::FixedMount;
-use hyperion_vault_core::policy::{Acl, Attempt, Capability, Decision, Placeholder, Requirement};
+use hyperion_vault_core::policy::{
+    Acl, Attempt, Capability, Decision, ParameterRules, Placeholder, Requirement,
+};
 
 use super::subject::{Rights, Subject, SubjectKind};
 use super::{AccessReview, Question};
@@ -26,7 +28,12 @@ impl Question {
         if self.is_about_reviews() {
             return if acl.may_review() { Decision::Allowed } else { Decision::Denied };
         }
-        if self.field_verb.is_some_and(|verb| check_field_rule(acl, verb, self.path.trimmed()).is_err()) {
+        if self.field_verb.is_some_and(|verb| {
+            let path = self.path.trimmed();
+            let mut requests =
+                acl.wrapped_requests(path).map(|(_, wrapped)| wrapped).chain([Arc::clone(acl)]);
+            requests.all(|acl| check_field_rule(&acl, verb, path).is_err())
+        }) {
             return Decision::Denied;
         }
         let decisions = self.attempts.iter().map(|attempt| acl.decide(attempt));
@@ -107,9 +114,7 @@ impl AccessReview {
         };
         let mut conditions = Vec::from_iter(on_values.map(|text| format!("depends on who logs in: {text}")));
         for decision in [&plain].into_iter().chain(allowed.iter().map(|(decision, _)| decision)) {
-            if let Decision::Constrained(rules) = decision {
-                conditions.push(format!("depends on the parameters of a Vault API request ({rules})"));
-            }
+            conditions.extend(conditions_of(decision));
         }
         conditions.extend(rights.condition.map(str::to_owned));
         conditions.dedup();
@@ -139,6 +144,19 @@ impl AccessReview {
         let names = (&rights.policies, roles.as_slice());
         let unknowns = Unknowns { is_open: &is_open, paths: &paths };
         self.acls.variants(names, rights.entity.as_deref(), &unknowns, &self.replica.view(), &self.grants)
+    }
+}
+
+fn conditions_of(decision: &Decision) -> Vec<String> {
+    let on_parameters =
+        |rules: &ParameterRules| format!("depends on the parameters of a Vault API request ({rules})");
+    match decision {
+        Decision::Allowed | Decision::Denied => Vec::new(),
+        Decision::Constrained(rules) => vec![on_parameters(rules)],
+        Decision::Wrapped(limits, rules) => {
+            let wrapped = format!("only through the Vault API, with response wrapping for {limits}");
+            [wrapped].into_iter().chain(rules.as_ref().map(on_parameters)).collect()
+        }
     }
 }
 

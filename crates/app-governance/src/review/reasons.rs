@@ -233,6 +233,7 @@ impl AccessReview {
             };
             let text =
                 if rule.has_constraints { format!("{text}, with parameter constraints") } else { text };
+            let text = if rule.requires_wrapping { format!("{text}, with wrapping limits") } else { text };
             match (applies, is_allowed && rule.capabilities.allows_any(), is_allowed) {
                 (false, ..) => (Verdict::Irrelevant, format!("{text}, but another rule takes precedence")),
                 (true, true, _) => (Verdict::Allows, text),

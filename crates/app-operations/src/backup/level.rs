@@ -6,11 +6,12 @@ use hyperion_vault_app_governance::record::{has_method_moves, has_sign_offs};
 use hyperion_vault_core::auth::{ClusterSetting, SettingKind};
 use hyperion_vault_core::identity::StoredIdentity;
 use hyperion_vault_core::limits::TOKEN_ROLES_MAX;
-use hyperion_vault_core::policy::Role;
+use hyperion_vault_core::policy::{Policy, Role};
 use hyperion_vault_core::state::command::SetRules;
 use hyperion_vault_core::state::sealed::{AsStored, Sealable};
 use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::state::table::policies::StoredPolicy;
 use hyperion_vault_core::state::{Command, Rows, StateFault};
 
 /// The additions of this level and earlier ones are not told apart.
@@ -33,12 +34,24 @@ pub(super) fn required_level(rows: &dyn Rows, keys: &KeySet) -> Result<u32, Stat
 }
 
 fn has_newest_additions(rows: &dyn Rows, keys: &KeySet) -> Result<bool, StateFault> {
+    for stored in scan_table::<StoredPolicy>(rows).small_pages() {
+        let mut stored = stored?;
+        stored.open(keys);
+        if Policy::parse(&stored.text).is_ok_and(|policy| policy.mentions_wrapping()) {
+            return Ok(true);
+        }
+    }
     for stored in scan_table::<StoredSetting>(rows).small_pages() {
         let mut stored = stored?;
-        if stored.setting.kind() == SettingKind::Project {
+        if matches!(stored.setting.kind(), SettingKind::Project | SettingKind::JwtRole) {
             stored.open(keys);
         }
-        if matches!(&stored.setting, ClusterSetting::Project(it) if it.level() > PREVIOUS_LEVEL) {
+        // An earlier release goes by a role's claims alone.
+        let overrides_claims = matches!(&stored.setting, ClusterSetting::JwtRole(role)
+            if role.refuses_merge_requests() != role.is_for_gitlab_ref());
+        if overrides_claims
+            || matches!(&stored.setting, ClusterSetting::Project(it) if it.level() > PREVIOUS_LEVEL)
+        {
             return Ok(true);
         }
     }

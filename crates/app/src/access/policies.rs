@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::grant::GrantMac;
-use hyperion_vault_core::policy::{Permit, Policy, call};
+use hyperion_vault_core::policy::{Permit, Policy, WRAPPING_LIMITS_SINCE, call};
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_core::state::command::{DeletePolicy, PutPolicy};
 use hyperion_vault_core::state::table::policies::StoredPolicy;
@@ -90,6 +90,7 @@ impl Policies {
     /// Fails unless every member can parse the policy.
     async fn require_levels(&self, policy: &Policy) -> Result<(), AppError> {
         for (is_needed, level) in [
+            (policy.mentions_wrapping(), WRAPPING_LIMITS_SINCE),
             (policy.warning().is_some(), LENIENT_RULES_SINCE),
             (policy.mentions_scan(), SCAN_RULES_SINCE),
             (policy.mentions_events(), EVENT_RULES_SINCE),

@@ -15,9 +15,8 @@ impl AppError {
             AppError::Denied(
                 Denied::Missing { .. } | Denied::Sudo { .. } | Denied::NotAdmin | Denied::NotReviewer,
             ) => ErrorCode::MissingPermission,
-            AppError::Denied(Denied::Address { .. } | Denied::Because(_)) | AppError::ReaderDenied(_) => {
-                ErrorCode::Denied
-            }
+            AppError::Denied(Denied::Unwrapped(_) | Denied::Address { .. } | Denied::Because(_))
+            | AppError::ReaderDenied(_) => ErrorCode::Denied,
             AppError::LockedOut { .. } => ErrorCode::LockedOut,
             AppError::RateLimited { .. } => ErrorCode::RateLimited,
             AppError::NotFound(_) if *self == AppError::NO_SUCH_MOUNT => ErrorCode::MountNotFound,

@@ -21,29 +21,47 @@ use super::prefix_table::PrefixTable;
 use super::role_compiler;
 use super::rule_path::{RulePath, Wildcard};
 use super::template::{PathSource, TemplateValues};
-use super::{ADMIN_PATH, Denied, Policy, Role};
+use super::{ADMIN_PATH, Denied, Policy, Role, WrappingLimits};
 use crate::auth::KvMount;
 use crate::mount::{KvVersion, Mount};
+use crate::time::Seconds;
 
-static DENIED: Granted = Granted { capabilities: CapabilitySet::of(&[Capability::Deny]), constraints: None };
+static DENIED: Granted = Granted {
+    capabilities: CapabilitySet::of(&[Capability::Deny]),
+    constraints: None,
+    wrapping: WrappingLimits::NONE,
+};
 
 /// The content of a rule.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Granted {
     pub capabilities: CapabilitySet,
     pub constraints: Option<Arc<ParameterRules>>,
+    pub wrapping: WrappingLimits,
 }
 
 impl Granted {
-    pub(super) fn new(capabilities: CapabilitySet, constraints: ParameterRules) -> Granted {
+    pub(super) fn new(
+        capabilities: CapabilitySet,
+        constraints: ParameterRules,
+        wrapping: WrappingLimits,
+    ) -> Granted {
         let constraints = (constraints != ParameterRules::default()).then(|| Arc::new(constraints));
-        Granted { capabilities, constraints }
+        Granted { capabilities, constraints, wrapping }
+    }
+
+    /// Returns the capabilities of a request whose response is wrapped for `ttl`. A `deny` applies to every request.
+    fn capabilities_with(&self, ttl: Option<Seconds>) -> CapabilitySet {
+        match self.wrapping.admit(ttl) {
+            true => self.capabilities,
+            false => self.capabilities.intersection(Capability::Deny.into()),
+        }
     }
 }
 
 impl From<CapabilitySet> for Granted {
     fn from(capabilities: CapabilitySet) -> Granted {
-        Granted { capabilities, constraints: None }
+        Granted { capabilities, ..Granted::default() }
     }
 }
 
@@ -71,6 +89,9 @@ pub struct Acl {
     has_constraints: bool,
     /// The canonical path whose parameter constraints the current request satisfies.
     satisfied: Option<Box<str>>,
+    has_wrapping_limits: bool,
+    /// The TTL with which the response to the current request is wrapped.
+    wrap_ttl: Option<Seconds>,
     /// The candidates of templated `deny` rules that lack a value. They override every other rule.
     unresolved_denials: Vec<RulePath>,
     /// Permissions from the token's roles, excluding its policies. `None` if it has no role. It always has the
@@ -178,7 +199,11 @@ impl Acl {
     #[must_use]
     pub fn is_admin(&self) -> bool {
         let decide = || self.permits(ADMIN_PATH, CapabilitySet::of(&[Capability::Update, Capability::Sudo]));
-        if self.satisfied.is_some() { decide() } else { *self.is_admin.get_or_init(decide) }
+        if self.satisfied.as_deref() == Some(ADMIN_PATH) {
+            decide()
+        } else {
+            *self.is_admin.get_or_init(decide)
+        }
     }
 
     /// Returns the version whose paths the rules use for `mount`.
@@ -207,11 +232,12 @@ impl Acl {
     }
 
     /// Returns the capabilities of the rule that applies to a canonical path, or `None` if no rule matches. Omits those
-    /// that depend on parameter constraints which the request is not known to satisfy.
+    /// that depend on parameter constraints or wrapping limits which the request is not known to satisfy.
     pub(super) fn rule(&self, path: &str) -> Option<CapabilitySet> {
         let usable = |acl: &Acl| {
-            let Granted { capabilities, constraints } = acl.granted(path, None)?;
-            let unchecked = constraints.as_ref().filter(|_| self.satisfied.as_deref() != Some(path));
+            let granted = acl.granted(path, None)?;
+            let capabilities = granted.capabilities_with(self.wrap_ttl);
+            let unchecked = granted.constraints.as_ref().filter(|_| self.satisfied.as_deref() != Some(path));
             Some(unchecked.map_or(capabilities, |constraints| capabilities.without(constraints.withheld())))
         };
         Some(usable(self)?.union(self.lasting().and_then(usable).unwrap_or_default()))
@@ -245,6 +271,33 @@ impl Acl {
             Some(false) if self.own_constraints(path).is_none() => Ok(self),
             Some(false) => Err(Denied::OTHER),
         }
+    }
+
+    /// Returns the ACL for one request whose response is wrapped for `ttl`. Wrapping makes no token an admin.
+    #[must_use]
+    pub fn wrapped_for(self: Arc<Acl>, ttl: Seconds) -> Arc<Acl> {
+        if !self.has_wrapping_limits() {
+            return self;
+        }
+        Arc::new(Acl { wrap_ttl: Some(ttl), is_admin: self.is_admin().into(), ..Acl::clone(&self) })
+    }
+
+    pub(super) fn wrap_ttl(&self) -> Option<Seconds> {
+        self.wrap_ttl
+    }
+
+    /// Whether any rule requires response wrapping.
+    #[must_use]
+    pub fn has_wrapping_limits(&self) -> bool {
+        let mut related = self.lasting.iter().chain(&self.ceiling);
+        self.has_wrapping_limits || related.any(|acl| acl.has_wrapping_limits())
+    }
+
+    /// Returns the limits of the rules that apply to `path`, grant something and require wrapping.
+    pub(super) fn wrapping_limits(&self, path: &str) -> impl Iterator<Item = WrappingLimits> {
+        let rules = self.has_wrapping_limits().then(|| self.folder_rules(path)).into_iter().flatten();
+        let granting = rules.filter(|rule| rule.capabilities.allows_any());
+        granting.map(|rule| rule.wrapping).filter(|limits| limits.requires_wrapping())
     }
 
     /// Whether `path` renews or revokes a lease that one of the roles can create, and no policy has a rule on that. The
@@ -287,7 +340,10 @@ impl Acl {
 
     /// Like [`Acl::permits`], but matches the path as a folder.
     pub(super) fn permits_folder(&self, path: &str, needed: CapabilitySet) -> bool {
-        let check = |folder: &str| self.folder_capabilities(folder).allows(needed);
+        let check = |folder: &str| {
+            let usable = self.folder_rules(folder).map(|rule| rule.capabilities_with(self.wrap_ttl));
+            usable.fold(CapabilitySet::default(), CapabilitySet::union).allows(needed)
+        };
         self.is_root || if path.ends_with('/') { check(path) } else { with_joined(&[path, "/"], check) }
     }
 
@@ -304,7 +360,7 @@ impl Acl {
     /// Whether any rule grants access under a mount such as `secret/`, even if more specific rules shadow it.
     #[must_use]
     pub fn has_access_under(&self, mount: &str) -> bool {
-        self.any_below(mount, CapabilitySet::allows_any)
+        self.any_below(mount, |granted| granted.capabilities.allows_any())
     }
 
     /// Like [`Acl::has_access_under`], but counts only the rules whose own path starts with `start`.
@@ -318,10 +374,10 @@ impl Acl {
     /// Whether any rule grants `needed` under a folder such as `secret/data/`, even if more specific rules shadow it.
     #[must_use]
     pub fn grants_under(&self, folder: &str, needed: Capability) -> bool {
-        self.any_below(folder, |granted| granted.allows(needed.into()))
+        self.any_below(folder, |granted| granted.capabilities_with(self.wrap_ttl).allows(needed.into()))
     }
 
-    fn any_below(&self, mount: &str, predicate: impl Fn(CapabilitySet) -> bool) -> bool {
+    fn any_below(&self, mount: &str, predicate: impl Fn(&Granted) -> bool) -> bool {
         let enclosing = self.prefixes.longest(mount).map(|(_, capabilities)| capabilities);
         let exact = self.exact.iter().filter(|(path, _)| path.starts_with(mount));
         let prefixes = self.prefixes.iter().filter(|(prefix, _)| prefix.starts_with(mount));
@@ -332,16 +388,20 @@ impl Acl {
             .chain(prefixes.map(|(_, capabilities)| capabilities))
             .chain(wildcards.map(|(_, capabilities)| capabilities));
         let shadowed = self.lasting().and_then(|lasting| lasting.prefixes.longest(mount));
-        self.is_root
-            || granted.any(|granted| predicate(granted.capabilities))
-            || shadowed.is_some_and(|(_, granted)| predicate(granted.capabilities))
+        self.is_root || granted.any(&predicate) || shadowed.is_some_and(|(_, granted)| predicate(granted))
     }
 
-    /// A path with a trailing slash also matches rules without one, at lower priority.
+    /// Returns what the rules for `path` grant to a request that satisfies their constraints and limits.
     pub(super) fn folder_capabilities(&self, path: &str) -> CapabilitySet {
+        self.folder_rules(path).fold(CapabilitySet::default(), |all, rule| all.union(rule.capabilities))
+    }
+
+    /// Returns the rule that applies with the temporary roles, and the one without them. A path with a trailing slash
+    /// also matches rules without one, at lower priority.
+    fn folder_rules(&self, path: &str) -> impl Iterator<Item = Granted> + use<> {
         let path = canonical(path);
-        let granted = |acl: &Acl| acl.granted(&path, path.strip_suffix('/')).map(|rule| rule.capabilities);
-        granted(self).unwrap_or_default().union(self.lasting().and_then(granted).unwrap_or_default())
+        let granted = |acl: &Acl| acl.granted(&path, path.strip_suffix('/'));
+        granted(self).into_iter().chain(self.lasting().and_then(granted))
     }
 
     /// Returns the rule that applies to `path`, with the rule's own path. It is never one of the ceiling, because some
@@ -355,6 +415,7 @@ impl Acl {
             path,
             capabilities: granted.capabilities,
             has_constraints: granted.constraints.is_some(),
+            requires_wrapping: granted.wrapping.requires_wrapping(),
         })
     }
 
@@ -409,6 +470,7 @@ pub(super) struct AclBuilder {
     prefixes: BTreeMap<Box<str>, Granted>,
     wildcards: BTreeMap<Wildcard, Granted>,
     has_constraints: bool,
+    has_wrapping_limits: bool,
 }
 
 impl AclBuilder {
@@ -423,6 +485,8 @@ impl AclBuilder {
             RulePath::Wildcard(wildcard) => self.wildcards.entry(wildcard).or_default(),
         };
         granted.capabilities = granted.capabilities.union(rule.capabilities);
+        granted.wrapping = granted.wrapping.merge(rule.wrapping);
+        self.has_wrapping_limits |= rule.wrapping.requires_wrapping();
         if let Some(constraints) = &rule.constraints {
             Arc::make_mut(granted.constraints.get_or_insert_default()).merge(constraints);
             self.has_constraints = true;
@@ -436,6 +500,8 @@ impl AclBuilder {
             is_admin: OnceLock::new(),
             has_constraints: self.has_constraints,
             satisfied: None,
+            has_wrapping_limits: self.has_wrapping_limits,
+            wrap_ttl: None,
             unresolved_denials: Vec::new(),
             roles_only: None,
             policies_only: None,

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use super::{Operation, Principal};
+use super::{Operation, Principal, WrappingLimits};
 use crate::mount::Mount;
 use crate::name::SecretName;
 
@@ -21,6 +21,11 @@ pub enum Denied {
     /// Only for a token that has the other capability that the path needs.
     #[error("permission denied: the token also needs sudo on {path}")]
     Sudo { path: String },
+    #[error(
+        "permission denied: the token's policies allow this only with response wrapping for {0}; use the Vault API \
+         with X-Vault-Wrap-TTL"
+    )]
+    Unwrapped(WrappingLimits),
     #[error("permission denied: the token needs an admin role")]
     NotAdmin,
     #[error("permission denied: the token needs an admin role, or read on /sys/review")]
@@ -77,7 +82,7 @@ impl Denied {
             Denied::Sudo { path } => has("sudo", path),
             Denied::NotAdmin => caller.acl.is_admin(),
             Denied::NotReviewer => caller.acl.may_review(),
-            Denied::Address { .. } | Denied::Because(_) => false,
+            Denied::Unwrapped(_) | Denied::Address { .. } | Denied::Because(_) => false,
         }
     }
 }

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use super::acl::Granted;
 use super::capability::{Capability, CapabilitySet};
 use super::limits::POLICY_BYTES_MAX;
-use super::parser;
+use super::parser::{self, Parsed};
 use super::placeholder::Placeholder;
 use super::rule_path::{RulePath, RulePathError};
 use super::template::PathSource;
@@ -101,7 +101,7 @@ pub enum PolicyFault {
     Escape,
     #[error("unknown key: expected `path \"…\" {{ capabilities = […] }}`")]
     UnknownEntry,
-    #[error("unknown key: expected `capabilities`, `comment` or a parameter constraint")]
+    #[error("unknown key: expected `capabilities`, `comment`, a parameter constraint or a wrapping limit")]
     UnknownKey,
     #[error("unknown capability: expected create, delete, deny, list, patch, read, scan, sudo or update")]
     UnknownCapability,
@@ -109,6 +109,8 @@ pub enum PolicyFault {
     UnknownLegacyPolicy,
     #[error("`{0}` is not supported and cannot be enforced")]
     Unenforceable(&'static str),
+    #[error("max_wrapping_ttl cannot be less than min_wrapping_ttl")]
+    WrappingLimitsReversed,
     #[error("a policy must have at most {max} paths")]
     TooManyPaths { max: usize },
     #[error(transparent)]
@@ -120,6 +122,7 @@ pub struct Policy {
     text: Box<str>,
     rules: Vec<(PathSource, Granted)>,
     ignored: Vec<PolicyError>,
+    mentions_wrapping: bool,
 }
 
 impl Policy {
@@ -141,27 +144,24 @@ impl Policy {
         if text.len() > POLICY_BYTES_MAX {
             return Err(too_long);
         }
-        let (rules, ignored) = parser::parse(&text)?;
-        Ok(Policy { text: text.into(), rules, ignored })
+        Ok(Policy::new(&text, parser::parse(&text)?))
+    }
+
+    fn new(text: &str, Parsed { rules, ignored, mentions_wrapping }: Parsed) -> Policy {
+        Policy { text: text.into(), rules, ignored, mentions_wrapping }
     }
 
     /// Returns the `default` policy that applies until it is overwritten.
     #[must_use]
     pub fn built_in_default() -> Policy {
-        let (rules, ignored) = parser::parse(DEFAULT_TEXT).unwrap_or_default();
-        Policy { text: DEFAULT_TEXT.into(), rules, ignored }
+        Policy::new(DEFAULT_TEXT, parser::parse(DEFAULT_TEXT).unwrap_or_default())
     }
 
     /// Returns a policy without text that denies exactly `path`.
     pub(super) fn denying(path: &str) -> Policy {
-        Policy {
-            text: "".into(),
-            ignored: Vec::new(),
-            rules: vec![(
-                PathSource::Fixed(RulePath::Exact(path.into())),
-                CapabilitySet::from(Capability::Deny).into(),
-            )],
-        }
+        let path = PathSource::Fixed(RulePath::Exact(path.into()));
+        let rules = vec![(path, CapabilitySet::from(Capability::Deny).into())];
+        Policy::new("", Parsed { rules, ..Parsed::default() })
     }
 
     /// Sets whether the value of an [issuer's claim](Placeholder::is_issuer_claim) may fill several path segments.
@@ -221,6 +221,15 @@ impl Policy {
         self.rules.iter().any(|(_, granted)| !granted.capabilities.allows_any())
     }
 
+    /// Names what the policy has that restricts the grants of other roles and policies, if anything.
+    #[must_use]
+    pub fn restriction(&self) -> Option<&'static str> {
+        let requires_wrapping = || self.rules.iter().any(|(_, granted)| granted.wrapping.requires_wrapping());
+        self.has_denials()
+            .then_some("deny rules")
+            .or_else(|| requires_wrapping().then_some("wrapping limits"))
+    }
+
     /// Returns the submitted text, after any base64 decoding.
     #[must_use]
     pub fn text(&self) -> &str {
@@ -259,6 +268,12 @@ impl Policy {
     #[must_use]
     pub fn mentions_scan(&self) -> bool {
         self.rules.iter().any(|(_, granted)| granted.capabilities.has(Capability::Scan))
+    }
+
+    /// Whether builds below level [`WRAPPING_LIMITS_SINCE`](super::WRAPPING_LIMITS_SINCE) would reject the policy.
+    #[must_use]
+    pub fn mentions_wrapping(&self) -> bool {
+        self.mentions_wrapping
     }
 
     /// Whether builds below level [`IDENTITY_SINCE`](crate::state::IDENTITY_SINCE) would reject the policy.

@@ -114,7 +114,7 @@ fn reports_unsupported_features_with_line() {
             path(&format!("denied_parameters = {{ a = {}", "[".repeat(9_999))),
             "line 3: expected a value with less",
         ),
-        (path("min_wrapping_ttl = \"1s\""), "line 3: `min_wrapping_ttl` is not supported"),
+        (path("mfa_methods = [\"a\"]"), "line 3: `mfa_methods` is not supported"),
         (path("expiration = \"2030-01-01T00:00:00Z\""), "line 3: `expiration` is not supported"),
         (path("control_group { }"), "line 3: `control_group` is not supported"),
         (path("colour = 1"), "line 3: unknown key: expected `capabilities`"),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::capability::CapabilitySet;
 use super::operation::Folder;
 use super::parameters::ANY;
-use super::{Acl, Operation, ParameterRules, Requirement};
+use super::{Acl, Operation, ParameterRules, Requirement, WrappingLimits};
 use crate::mount::{KvVersion, Mount};
 use crate::name::SecretName;
 
@@ -16,6 +16,7 @@ pub struct MatchedRule {
     pub path: Option<String>,
     pub capabilities: CapabilitySet,
     pub has_constraints: bool,
+    pub requires_wrapping: bool,
 }
 
 /// What someone might try to do.
@@ -32,6 +33,8 @@ pub enum Decision {
     Allowed,
     /// Allowed if the request's parameters satisfy these constraints.
     Constrained(ParameterRules),
+    /// Allowed if the response is wrapped within these limits, and the parameters satisfy any constraints.
+    Wrapped(WrappingLimits, Option<ParameterRules>),
     Denied,
 }
 
@@ -40,7 +43,9 @@ impl Attempt {
     #[must_use]
     pub fn paths(&self) -> Vec<String> {
         match self {
-            Attempt::Secret { mount, operation, name } => secret_paths(mount, *operation, name),
+            Attempt::Secret { mount, operation, name } => {
+                secret_paths(mount.version(), mount, *operation, name)
+            }
             Attempt::Route { path, .. } => vec![path.clone()],
         }
     }
@@ -52,7 +57,7 @@ impl Acl {
         match attempt {
             Attempt::Secret { mount, operation, name } => self.decide_secret(mount, *operation, name),
             Attempt::Route { path, requirement } => {
-                self.with_parameters(std::slice::from_ref(path), None, |acl| {
+                self.with_conditions(std::slice::from_ref(path), None, |acl| {
                     requirement.check(acl, path).is_ok()
                 })
             }
@@ -69,8 +74,8 @@ impl Acl {
         found
     }
 
-    /// Unlike the other frontends, the Vault API can satisfy parameter constraints, and lists, deletes and undeletes
-    /// without access to the data path.
+    /// Unlike the other frontends, the Vault API can satisfy parameter constraints and wrapping limits, and lists,
+    /// deletes and undeletes without access to the data path.
     fn decide_secret(self: &Arc<Acl>, mount: &Mount, operation: Operation, name: &SecretName) -> Decision {
         let (operation, needed) = match operation {
             Operation::Restore | Operation::UndeleteVersions => {
@@ -84,9 +89,12 @@ impl Acl {
             _ => (operation, None),
         };
         let parent = name.as_str().trim_end_matches(|character| character != '/');
-        let paths =
-            if operation == Operation::Rotate { Vec::new() } else { secret_paths(mount, operation, name) };
-        let decision = self.with_parameters(&paths, needed, |acl| {
+        let paths = if operation == Operation::Rotate {
+            Vec::new()
+        } else {
+            secret_paths(self.version_of(mount), mount, operation, name)
+        };
+        let decision = self.with_conditions(&paths, needed, |acl| {
             acl.allows_in(mount, operation, name)
                 || (operation == Operation::List && acl.can_list_in(mount, parent))
         });
@@ -94,6 +102,26 @@ impl Acl {
             return self.decide_secret(mount, Operation::DeleteVersions, name);
         }
         decision
+    }
+
+    /// Like [`Acl::with_parameters`], but then also tries a request that is wrapped as the rule of a path requires.
+    fn with_conditions(
+        self: &Arc<Acl>,
+        paths: &[String],
+        needed: Option<&str>,
+        allows: impl Fn(&Acl) -> bool,
+    ) -> Decision {
+        let unwrapped = self.with_parameters(paths, needed, &allows);
+        if unwrapped != Decision::Denied {
+            return unwrapped;
+        }
+        let mut requests = paths.iter().flat_map(|path| self.wrapped_requests(path));
+        let wrapped = requests.find_map(|(limits, acl)| match acl.with_parameters(paths, needed, &allows) {
+            Decision::Allowed => Some(Decision::Wrapped(limits, None)),
+            Decision::Constrained(rules) => Some(Decision::Wrapped(limits, Some(rules))),
+            Decision::Wrapped(..) | Decision::Denied => None,
+        });
+        wrapped.unwrap_or(Decision::Denied)
     }
 
     /// Tries `allows` as it is, and then with the constraints of each path satisfied. A request must have the parameter
@@ -118,7 +146,12 @@ impl Acl {
     }
 }
 
-fn secret_paths(mount: &Mount, operation: Operation, name: &SecretName) -> Vec<String> {
+pub(super) fn secret_paths(
+    version: KvVersion,
+    mount: &Mount,
+    operation: Operation,
+    name: &SecretName,
+) -> Vec<String> {
     let folders: &[Folder] = match operation {
         Operation::Create
         | Operation::Update
@@ -140,7 +173,7 @@ fn secret_paths(mount: &Mount, operation: Operation, name: &SecretName) -> Vec<S
         Operation::UndeleteVersions | Operation::Restore => &[Folder::Undelete, Folder::Data],
         Operation::DestroyVersions => &[Folder::Destroy],
     };
-    let path = |folder: Folder, name: &str| [mount.path(), folder.path_in(mount.version()), name].concat();
+    let path = |folder: Folder, name: &str| [mount.path(), folder.path_in(version), name].concat();
     let parent = name.as_str().trim_end_matches(|character| character != '/');
     let listed = (operation == Operation::List).then(|| path(Folder::Metadata, parent));
     folders.iter().map(|folder| path(*folder, name.as_str())).chain(listed).collect()

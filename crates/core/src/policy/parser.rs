@@ -6,6 +6,7 @@
 
 mod constraints;
 pub(super) mod password;
+mod wrapping;
 
 use std::mem;
 
@@ -17,17 +18,11 @@ use super::limits::POLICY_PATHS_MAX;
 use super::parameters::ParameterRules;
 use super::rule_path::RulePathError;
 use super::template::PathSource;
+use super::wrapping::WrappingLimits;
 
 /// Rule keys of Vault or OpenBao that are not supported.
-const UNENFORCEABLE_KEYS: [&str; 7] = [
-    "control_group",
-    "expiration",
-    "list_scan_response_keys_filter_path",
-    "max_wrapping_ttl",
-    "mfa_methods",
-    "min_wrapping_ttl",
-    "pagination_limit",
-];
+const UNENFORCEABLE_KEYS: [&str; 5] =
+    ["control_group", "expiration", "list_scan_response_keys_filter_path", "mfa_methods", "pagination_limit"];
 
 /// The capabilities granted by the legacy `policy = "…"` syntax.
 const LEGACY_POLICIES: [(&str, CapabilitySet); 4] = {
@@ -42,15 +37,24 @@ const LEGACY_POLICIES: [(&str, CapabilitySet); 4] = {
 
 type Rules = Vec<(PathSource, Granted)>;
 
-/// Returns the rules in source order, and the reasons for the grants that were left out.
-pub(super) fn parse(text: &str) -> Result<(Rules, Vec<PolicyError>), PolicyError> {
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Parsed {
+    /// In source order.
+    pub rules: Rules,
+    /// The reasons for the grants that were left out.
+    pub ignored: Vec<PolicyError>,
+    /// Whether a rule has the key of a wrapping limit, even if its value sets none.
+    pub mentions_wrapping: bool,
+}
+
+pub(super) fn parse(text: &str) -> Result<Parsed, PolicyError> {
     let mut parser = Parser::new(text)?;
     if parser.is_json {
         parser.json()?
     } else {
         parser.hcl()?
     }
-    Ok((parser.rules, parser.ignored))
+    Ok(Parsed { rules: parser.rules, ignored: parser.ignored, mentions_wrapping: parser.mentions_wrapping })
 }
 
 struct Parser<'a> {
@@ -61,6 +65,7 @@ struct Parser<'a> {
     is_json: bool,
     rules: Rules,
     ignored: Vec<PolicyError>,
+    mentions_wrapping: bool,
 }
 
 impl Parser<'_> {
@@ -68,7 +73,15 @@ impl Parser<'_> {
         let mut lexer = Lexer::new(text);
         let (line, token) = lexer.next_token()?;
         let is_json = token == Token::Punctuation('{');
-        Ok(Parser { lexer, token, line, is_json, rules: Vec::new(), ignored: Vec::new() })
+        Ok(Parser {
+            lexer,
+            token,
+            line,
+            is_json,
+            rules: Vec::new(),
+            ignored: Vec::new(),
+            mentions_wrapping: false,
+        })
     }
 
     fn hcl(&mut self) -> Result<(), PolicyError> {
@@ -138,12 +151,18 @@ impl Parser<'_> {
         self.expect('{')?;
         let mut granted = CapabilitySet::default();
         let mut constraints = ParameterRules::default();
+        let mut wrapping = WrappingLimits::NONE;
         while !self.accept('}')? {
-            granted = granted.union(self.setting(&mut constraints)?);
+            granted = granted.union(self.setting(&mut constraints, &mut wrapping)?);
             self.end_member('}')?;
         }
-        let granted = Granted::new(granted, constraints);
-        let only_grants = granted.capabilities.allows_any() && granted.constraints.is_none();
+        if wrapping.min.is_some() && wrapping.shortest().is_none() {
+            return Err(error_at(line, PolicyFault::WrappingLimitsReversed));
+        }
+        let granted = Granted::new(granted, constraints, wrapping);
+        let only_grants = granted.capabilities.allows_any()
+            && granted.constraints.is_none()
+            && !wrapping.requires_wrapping();
         match PathSource::parse(&path) {
             Ok(path) => self.rules.push((path, granted)),
             // Such a path matches nothing in Vault either.
@@ -156,7 +175,11 @@ impl Parser<'_> {
     }
 
     /// Parses one attribute of a rule and returns the capabilities that it grants.
-    fn setting(&mut self, constraints: &mut ParameterRules) -> Result<CapabilitySet, PolicyError> {
+    fn setting(
+        &mut self,
+        constraints: &mut ParameterRules,
+        wrapping: &mut WrappingLimits,
+    ) -> Result<CapabilitySet, PolicyError> {
         let (line, key) = self.key()?;
         let nothing = |()| CapabilitySet::default();
         match key.as_str() {
@@ -167,6 +190,12 @@ impl Parser<'_> {
             "allowed_parameters" => self.value_lists(&mut constraints.allowed).map(nothing),
             "denied_parameters" => self.value_lists(&mut constraints.denied).map(nothing),
             "required_parameters" => self.parameter_names(&mut constraints.required).map(nothing),
+            "min_wrapping_ttl" => {
+                self.wrapping_limit(u128::div_ceil).map(|ttl| wrapping.min = ttl).map(nothing)
+            }
+            "max_wrapping_ttl" => {
+                self.wrapping_limit(u128::div_euclid).map(|ttl| wrapping.max = ttl).map(nothing)
+            }
             _ => Err(error_at(
                 line,
                 unenforceable(&UNENFORCEABLE_KEYS, &key).unwrap_or(PolicyFault::UnknownKey),

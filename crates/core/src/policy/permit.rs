@@ -16,6 +16,12 @@ pub enum Requirement {
     AsAdmin(Capability),
     /// `create` if the resource doesn't exist, `update` if it does. [`Permit::check_write`] completes the check.
     CreateOrUpdate,
+    /// `update`, on a route that is newer than some policies and as powerful as `sibling`, the last segment of another
+    /// route. A rule whose wildcard matches it counts only if the token can use the sibling without constraints.
+    LikeSibling {
+        sibling: &'static str,
+        needs_sudo: bool,
+    },
 }
 
 impl Requirement {
@@ -37,7 +43,16 @@ impl Requirement {
             }
             Requirement::AsAdmin(needed) => acl.permits(path, needed) && acl.is_admin(),
             Requirement::CreateOrUpdate => acl.permits(path, Create) || acl.permits(path, Update),
+            Requirement::LikeSibling { sibling, needs_sudo } => {
+                let own = if needs_sudo { Requirement::WithSudo(Update) } else { Requirement::Only(Update) };
+                own.check(acl, path)?;
+                let parent = path.trim_end_matches(|character| character != '/');
+                acl.names_last_segment(path) || acl.permits(&[parent, sibling].concat(), Update)
+            }
         };
+        if !is_met && let Some(denied) = acl.wrapping_denial(&self.matched_path(path)) {
+            return Err(denied);
+        }
         match self {
             _ if is_met => self.check_fixed_mount(acl, path),
             Requirement::ExplicitSudo(_) => Err(Denied::missing("a rule without wildcards", path)),
@@ -53,18 +68,26 @@ impl Requirement {
                 Err(Denied::Sudo { path: path.to_owned() })
             }
             Requirement::CreateOrUpdate => Err(Denied::missing("create or update", path)),
+            Requirement::LikeSibling { .. } => Err(Denied::Because(
+                "permission denied: a wildcard does not grant this path to this token; add a rule that names it",
+            )),
+        }
+    }
+
+    /// Returns the path that rules are matched against. That of a listing ends with a slash.
+    fn matched_path(self, path: &str) -> String {
+        match self {
+            Requirement::Only(Capability::List) | Requirement::WithSudo(Capability::List) => {
+                format!("{}/", path.trim_end_matches('/'))
+            }
+            _ => path.to_owned(),
         }
     }
 
     /// A rule such as `identity/*` was written before the [`FixedMount`] below it existed, and does not grant it.
     fn check_fixed_mount(self, acl: &Acl, path: &str) -> Result<(), Denied> {
         let Some(fixed) = FixedMount::containing(path).filter(|_| !acl.is_admin()) else { return Ok(()) };
-        let rule = match self {
-            Requirement::Only(Capability::List) | Requirement::WithSudo(Capability::List) => {
-                acl.matched_rule(&format!("{}/", path.trim_end_matches('/')))
-            }
-            _ => acl.matched_rule(path),
-        };
+        let rule = acl.matched_rule(&self.matched_path(path));
         let is_named = rule.and_then(|rule| rule.path).is_some_and(|rule| rule.starts_with(fixed.path));
         if is_named { Ok(()) } else { Err(Denied::missing(fixed.needed_rule, path)) }
     }
@@ -115,6 +138,11 @@ impl<C: ApiCall> Permit<C> {
 
     pub fn caller(&self) -> &Principal {
         &self.caller
+    }
+
+    /// Whether the caller may also read the path of the call.
+    pub fn can_read(&self) -> bool {
+        self.caller.acl.permits(&self.path(), Capability::Read)
     }
 
     pub fn has_sudo(&self) -> bool {
@@ -232,6 +260,16 @@ mod tests {
             [true, false, true]
         );
         assert_eq!(reaches(&[("identity/*", granted), ("identity/oidc/role", granted)]), [false, true, true]);
+    }
+
+    #[test]
+    fn a_wildcard_grants_a_new_route_only_with_its_sibling() {
+        let requirement = Requirement::LikeSibling { sibling: "old", needs_sudo: true };
+        let meets = |rules: &[(&str, &[&str])]| requirement.check(&caller(rules).acl, "pki/new").is_ok();
+        let both: &[&str] = &["update", "sudo"];
+        assert!(meets(&[("pki/*", both)]) && meets(&[("+/new", both)]));
+        assert!(!meets(&[("pki/*", &["update"])]) && !meets(&[("pki/old", both)]));
+        assert!(!meets(&[("pki/*", both), ("pki/old", &["deny"])]) && !meets(&[("pki/n*", both)]));
     }
 
     #[test]

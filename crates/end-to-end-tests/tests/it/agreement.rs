@@ -10,6 +10,7 @@ mod fixture;
 mod policy;
 mod regressions;
 mod tokenless_reads;
+mod wrapping_limits;
 
 use std::collections::BTreeMap;
 

@@ -133,11 +133,12 @@ impl Outline {
 
 fn differing(policies: &[&Outline]) -> Folders {
     let acl = compile(policies.iter().map(|policy| policy.text.clone()));
+    let lists = |path: &str| acl.capabilities(path).contains(&"list");
     let folders = policies.iter().flat_map(|policy| &policy.folders);
     folders
         .filter(|folder| policies.iter().any(|policy| policy.matches_without_slash(folder)))
-        .filter(|folder| acl.capabilities(folder).contains(&"list") != acl.can_list(folder))
-        .map(|folder| (format!("{folder}/"), acl.can_list(folder)))
+        .filter(|folder| lists(folder) != lists(&format!("{folder}/")))
+        .map(|folder| (format!("{folder}/"), !lists(folder)))
         .filter(|(folder, _)| policies.iter().all(|policy| !policy.paths.contains(folder)))
         .collect()
 }

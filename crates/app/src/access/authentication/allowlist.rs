@@ -5,7 +5,9 @@ use std::net::IpAddr;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::allowlist::Allowlist;
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::{Action, Denied, Principal, SecretPermit, permit_tokenless_read};
+use hyperion_vault_core::policy::{
+    Action, Denied, Operation, Principal, SecretPermit, permit_tokenless_read,
+};
 
 use super::{Authenticator, PresentedToken, ReadAuth, TokenError};
 use crate::error::AppError;
@@ -16,8 +18,9 @@ const ADDRESS_NOT_ALLOWED: &str = "address not allowed";
 
 /// A client that is allowed to read secrets.
 pub enum Reader {
-    /// Authorized by address alone. May read any secret of the built-in mount.
-    Address,
+    /// Authorized by address alone. May read any secret of the built-in mount, unless it presented a token that
+    /// must have the response wrapped.
+    Address(Option<Box<Principal>>),
     /// Limited to the token's permissions.
     Token(Box<Principal>),
 }
@@ -27,7 +30,15 @@ impl Reader {
     /// [`AppError::Denied`] if the token may not read the secret.
     pub fn permit(&self, name: &SecretName) -> Result<SecretPermit, AppError> {
         match self {
-            Reader::Address => Ok(permit_tokenless_read(name)?),
+            Reader::Address(presented) => {
+                match presented
+                    .as_ref()
+                    .and_then(|principal| principal.wrapping_denial(Operation::Read, name))
+                {
+                    Some(denied) => Err(denied.into()),
+                    None => Ok(permit_tokenless_read(name)?),
+                }
+            }
             Reader::Token(principal) => {
                 let permit = principal.authorize(Action::Read, name)?;
                 if principal.reads_temporarily(name) {
@@ -71,33 +82,32 @@ impl Authenticator {
     ) -> Result<Reader, AppError> {
         if !self.readers.permits(client) {
             audit.detail(ADDRESS_NOT_ALLOWED);
-            let is_known = self.record_optional_actor(token, client, audit)?;
+            let is_known = self.record_optional_actor(token, client, audit)?.is_some();
             // A request with a valid token does not count towards a lockout.
             return Err(if is_known { reads_denied(client) } else { AppError::ReaderDenied(client) });
         }
         match self.read_auth {
             ReadAuth::Token => Ok(Reader::Token(Box::new(self.authenticate(token, client, audit)?))),
             ReadAuth::None => {
-                self.record_optional_actor(token, client, audit)?;
-                Ok(Reader::Address)
+                Ok(Reader::Address(self.record_optional_actor(token, client, audit)?.map(Box::new)))
             }
         }
     }
 
-    /// Records an optional token as the audit actor. Returns whether the token could be verified.
+    /// Records an optional token as the audit actor. Returns its holder if the token could be verified.
     fn record_optional_actor(
         &self,
         token: Option<&PresentedToken>,
         client: IpAddr,
         audit: &mut AuditContext,
-    ) -> Result<bool, AppError> {
+    ) -> Result<Option<Principal>, AppError> {
         match token.map(|token| self.principal(token, client)) {
             Some(Ok(principal)) => {
                 audit.caller(&principal);
-                Ok(true)
+                Ok(Some(principal))
             }
             Some(Err(TokenError::Unchecked(error))) if !error.is_unavailability() => Err(error),
-            _ => Ok(false),
+            _ => Ok(None),
         }
     }
 

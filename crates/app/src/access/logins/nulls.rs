@@ -71,7 +71,7 @@ impl Logins {
         let mut denying = Vec::new();
         for name in names {
             let Some(stored) = self.grants.verified(policies::get(&*view, name)?)? else { continue };
-            if Policy::parse(&stored.text).ok().is_none_or(|policy| policy.has_denials()) {
+            if Policy::parse(&stored.text).ok().is_none_or(|policy| policy.restriction().is_some()) {
                 denying.push(name.clone());
             }
         }

@@ -77,18 +77,18 @@ impl Issuer<'_> {
     }
 }
 
-/// A `deny` restricts the parent's roles, so a child can't take a role without it.
+/// A `deny` or a wrapping limit restricts the parent's roles, so a child can't take a role without it.
 fn check_narrowed(parent: &Permissions, child: &Permissions, reader: RoleReader<'_>) -> Result<(), AppError> {
     if !child.roles.iter().all(|name| parent.roles.contains(name)) {
         return Err(AppError::Invalid("child roles must be subset of parent".to_owned()));
     }
     for name in parent.policies.iter().filter(|name| !child.policies.contains(name)) {
         let stored = reader.grants.verified(policies::get(reader.rows, name)?)?;
-        if stored
-            .is_some_and(|stored| Policy::parse(&stored.text).ok().is_none_or(|policy| policy.has_denials()))
-        {
+        let restriction =
+            |text: &str| Policy::parse(text).map_or(Some("deny rules"), |policy| policy.restriction());
+        if let Some(restriction) = stored.and_then(|stored| restriction(&stored.text)) {
             return Err(AppError::Invalid(format!(
-                "a child with roles must keep the policy {name}, which has deny rules"
+                "a child with roles must keep the policy {name}, which has {restriction}"
             )));
         }
     }

@@ -45,7 +45,7 @@ async fn assert_closed(node: &Node, reason: &str) {
             CLIENT,
             &mut node.audit_context(),
         );
-        assert!(matches!(reader, Ok(Reader::Address)));
+        assert!(matches!(reader, Ok(Reader::Address(_))));
         let reader = node.access_by_token.admit_reader(
             Some(&PresentedToken::new(token.as_bytes())),
             CLIENT,

@@ -44,6 +44,7 @@ impl Acl {
         Some(Granted {
             capabilities,
             constraints: own.constraints.clone().or_else(|| limit.constraints.clone()),
+            wrapping: own.wrapping.intersection(limit.wrapping),
         })
     }
 }

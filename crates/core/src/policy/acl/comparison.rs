@@ -48,7 +48,7 @@ impl Acl {
             && !self.overlaps(&Acl::root(), is_outside)
     }
 
-    /// Like [`Acl::permits`] for a canonical path, but takes any parameter constraints as satisfied.
+    /// Like [`Acl::permits`] for a canonical path, but takes any parameter constraints and wrapping limits as satisfied.
     #[must_use]
     pub fn may_permit(&self, path: &str, capability: Capability) -> bool {
         self.is_root
@@ -67,6 +67,7 @@ impl Acl {
         former.granted(path, None).is_none_or(|old| {
             !old.capabilities.allows(new.capabilities)
                 || (old.constraints.is_some() && old.constraints != new.constraints)
+                || old.wrapping.intersection(new.wrapping) != new.wrapping
         })
     }
 

@@ -14,7 +14,7 @@ const ALLOWS_WILDCARDS: &str = "allow_wildcards_in_identity_templates";
 const PATTERNS: [&str; 7] = ["*", "prod/*", "+/db", "dev/db", "d*", "*/shared", "org/+/db"];
 const CAPABILITIES: [&str; 4] = [r#""read""#, r#""read", "delete""#, r#""list""#, r#""deny""#];
 const PORTABLE: [&str; 7] = ["wide", "guard", "team", "p0", "p1", "p2", "p3"];
-const AWKWARD: [&str; 3] = ["wrapped", "absent", "not-team"];
+const AWKWARD: [&str; 3] = ["paged", "absent", "not-team"];
 const METHODS: [&str; 3] = ["userpass", "approle", "jwt"];
 
 pub(super) struct Login {
@@ -133,6 +133,7 @@ impl Team<'_> {
             ("team", rule("{{identity.entity.metadata.team}}/*", read)),
             ("not-team", rule("{{identity.entity.metadata.team}}/*", deny)),
             ("wrapped", rule("prod/*", read).replace(']', "]\n min_wrapping_ttl = \"1m\"\n")),
+            ("paged", rule("prod/*", read).replace(']', "]\n pagination_limit = 10\n")),
         ];
         for name in ["p0", "p1", "p2", "p3"] {
             policies
@@ -147,7 +148,8 @@ impl Team<'_> {
 
     async fn add_known_cases(&mut self) {
         self.add_login("approle", "dead-rule", json!({"token_policies": "wide,guard"}), true).await;
-        self.add_login("approle", "uncopied", json!({"token_policies": "wide,wrapped"}), false).await;
+        self.add_login("approle", "uncopied", json!({"token_policies": "wide,paged"}), false).await;
+        self.add_login("approle", "wrapping", json!({"token_policies": "wide,wrapped"}), true).await;
 
         // The password login comes first, because only the JWT login refreshes the external group.
         self.add_login("userpass", "member", json!({"token_policies": "wide"}), true).await;
