@@ -131,6 +131,7 @@ PKI = {
     "pki.role_write": _record("pki", "roles/@new"),
     "pki.root_export": Case("pki", "root/generate/exported", CA, fills_mount=True),
     "pki.root_generate": Case("pki", "root/generate/internal", CA, fills_mount=True),
+    "pki.self_issued_sign": Case("pki", "root/sign-self-issued", {"certificate": "@ca"}, setup=ROOT),
     "pki.sign": Case("pki", "sign/a", SUBJECT | CSR, setup=ISSUING),
     "pki.sign_verbatim": Case("pki", "sign-verbatim", CSR | {"ttl": "1h"}, setup=ROOT),
     "pki.tidy": Case("pki", "tidy", {"tidy_cert_store": True, "tidy_revoked_certs": True}),

@@ -30,7 +30,7 @@ def sweep(pair: Clients, reference: str) -> tuple[int, list[Difference]]:
     """Returns the number of requests, and the differences that aren't deliberate. The servers must be new."""
     results = [*_results(pair, reference), *auth_moves.results(pair), *renewals.results(pair)]
     results += [*phrase_cases.results(pair), *request_options.results(pair, reference)]
-    results += [*wrapping_limits.results(pair), *cross_signing.results(pair)]
+    results += [*wrapping_limits.results(pair), *cross_signing.results(pair, reference)]
     differences = []
     for exchange, found in results:
         if unexplained := {name: each for name, each in found.items() if not is_deliberate(reference, exchange, name)}:

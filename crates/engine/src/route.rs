@@ -75,6 +75,9 @@ pub struct Route {
     /// Names the operation in audit records and metrics, such as `transit.encrypt`. Routes may share a name.
     pub action: &'static str,
     pub access: Access,
+    /// For a write that is newer than its engine: the last segment of a route beside it that is as powerful. See
+    /// [`Requirement::LikeSibling`].
+    pub sibling: Option<&'static str>,
     pub effect: Effect,
     /// The action as a button would name it, such as `Rotate`.
     pub title: &'static str,
@@ -129,6 +132,7 @@ impl Route {
             pattern,
             action,
             access: Access::Verb,
+            sibling: None,
             effect,
             is_upkeep: false,
             edits: false,
@@ -157,6 +161,11 @@ impl Route {
     #[must_use]
     pub const fn with_access(self, access: Access) -> Route {
         Route { access, ..self }
+    }
+
+    #[must_use]
+    pub const fn as_powerful_as(self, sibling: &'static str) -> Route {
+        Route { sibling: Some(sibling), ..self }
     }
 
     /// Implies [`Access::Public`].
@@ -348,6 +357,9 @@ impl Route {
             Verb::Patch => Capability::Patch,
             Verb::Delete => Capability::Delete,
         };
+        if let Some(sibling) = self.sibling {
+            return Some(Requirement::LikeSibling { sibling, needs_sudo: self.access == Access::Sudo });
+        }
         match self.access {
             Access::Verb => Some(Requirement::Only(capability)),
             Access::Sudo => Some(Requirement::WithSudo(capability)),

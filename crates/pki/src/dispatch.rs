@@ -2,7 +2,7 @@
 
 use hyperion_vault_engine::{EngineError, Host, Request, Response, list_names};
 
-use crate::ca::{generate, import, issuers, keys};
+use crate::ca::{generate, import, issuers, keys, self_issued};
 use crate::cache::Cache;
 use crate::crl::CrlSettings;
 use crate::settings::{self, Cluster, Urls};
@@ -39,6 +39,7 @@ pub(crate) async fn handle(
         "pki.root_delete" => issuers::delete_all(host).await,
         "pki.intermediate_generate" | "pki.intermediate_export" => generate::csr(host, request).await,
         "pki.intermediate_sign" => generate::sign_intermediate(host, cache, request).await,
+        "pki.self_issued_sign" => self_issued::sign(host, cache, request).await,
         "pki.intermediate_set" => import::bundle(host, cache, request, "certificate").await,
         "pki.issuer_import" | "pki.bundle_import" => import::bundle(host, cache, request, "pem_bundle").await,
         "pki.issuer_list" => issuers::list(&*cache.catalog(host)?, fields),

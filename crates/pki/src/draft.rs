@@ -1,4 +1,4 @@
-//! Checks and signs a certificate. Every route that makes one ends here.
+//! Checks and signs a certificate. Every route that makes one ends here, except `sign-self-issued`.
 
 use hyperion_vault_engine::{EngineError, Host};
 
@@ -125,16 +125,25 @@ impl<'a> Draft<'a> {
         let name = names.common_name.as_str();
         // Clients fall back to the common name only if there is no DNS name.
         let is_host = is_leaf && names.dns.is_empty() && name.contains('.') && syntax::is_dns_name(name);
-        for issuer in signer.path.iter().filter(|issuer| !issuer.certificate.constraints.is_empty()) {
-            if let Some(name) =
-                issuer.certificate.constraints.violation(subject, names, is_host.then_some(name))
-            {
-                let issuer = issuer.label();
-                return Err(EngineError::Invalid(format!(
-                    "{name} is outside the name constraints of issuer {issuer}"
-                )));
-            }
-        }
-        Ok(())
+        check_constraints(signer, subject, names, is_host.then_some(name))
     }
+}
+
+/// Holds names to the name constraints of the signer and every CA above it. `host` is a common name that clients would
+/// take for a DNS name.
+pub(crate) fn check_constraints(
+    signer: &Signer<'_>,
+    subject: &[u8],
+    names: &Names,
+    host: Option<&str>,
+) -> Result<(), EngineError> {
+    for issuer in signer.path.iter().filter(|issuer| !issuer.certificate.constraints.is_empty()) {
+        if let Some(name) = issuer.certificate.constraints.violation(subject, names, host) {
+            let issuer = issuer.label();
+            return Err(EngineError::Invalid(format!(
+                "{name} is outside the name constraints of issuer {issuer}"
+            )));
+        }
+    }
+    Ok(())
 }

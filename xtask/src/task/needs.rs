@@ -270,6 +270,11 @@ pub(crate) const PROVISIONING: &[Need] = &[
         "the test of Ansible and Salt",
     ),
 ];
+pub(crate) const CONSUL: &[Need] = &[
+    VAULT_CLIENTS,
+    CONDA.tool("consul", "vault-client-tests/consul/conda.txt", "the test of Consul Connect"),
+    debian("openssl", "openssl", "the test of Consul Connect"),
+];
 pub(crate) const CXX: Need = debian("g++", "c++", "the build of libFuzzer");
 pub(crate) const CARGO_FUZZ: Need = cargo("cargo-fuzz", "0.13.2", "fuzzing");
 pub(crate) const CARGO_MUTANTS: Need = cargo("cargo-mutants", "27.1.0", "mutation testing");

@@ -7,7 +7,7 @@ use super::additions::Additions;
 use super::request::{CaLimits, CaProfile, INTERMEDIATE_TTL, KeySource, ROOT_TTL};
 use super::revoked_key;
 use crate::cache::Cache;
-use crate::catalog::{Catalog, DEFAULT};
+use crate::catalog::Catalog;
 use crate::certificates::Stored;
 use crate::draft::{Draft, SignedBy, Subject};
 use crate::issuer::{Issuer, IssuerSettings};
@@ -118,10 +118,7 @@ pub(crate) async fn sign_intermediate(
     if names.common_name.is_empty() {
         names.common_name.clone_from(&csr.names.common_name);
     }
-    let in_body = fields.text("issuer_ref")?.filter(|reference| !reference.is_empty());
-    let signer = catalog
-        .signer(host, cache, request.parameters.first().copied().or(in_body.as_deref()).unwrap_or(DEFAULT))
-        .await?;
+    let signer = catalog.signer(host, cache, &super::signer_reference(request)?).await?;
     let validity = RequestedValidity::read(fields)?.resolve(host, &role, &mut warnings)?;
     let validity = validity.under(signer.issuer, true, &mut warnings)?;
     warnings.extend(revoked_key::check(host, cache, &csr.key).await?);

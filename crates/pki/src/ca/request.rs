@@ -121,18 +121,20 @@ inputs! {
 impl CaLimits {
     /// `path` starts with the CA's issuer.
     pub(super) fn path_length(&self, path: &[&Issuer]) -> Result<Option<u32>, EngineError> {
-        let remaining = path.iter().zip(1..).filter_map(|(issuer, depth): (_, i64)| {
-            issuer.certificate.path_length.map(|length| i64::from(length) - depth)
-        });
-        let limit = remaining.min();
+        let limit = CaLimits::remaining_path_length(path)?.map(i64::from);
         let requested = (self.max_path_length >= 0).then_some(self.max_path_length);
-        ensure!(
-            limit.is_none_or(|limit| limit >= 0),
-            "the issuer's maximum path length allows no further CA"
-        );
         let limit_or_max = limit.unwrap_or(i32::MAX.into());
         ensure!(self.max_path_length <= limit_or_max, "max_path_length can be at most {limit_or_max}");
         Ok(requested.or(limit).and_then(|length| length.try_into().ok()))
+    }
+
+    /// Returns the longest path length that the issuers in `path` leave to a CA below them.
+    pub(super) fn remaining_path_length(path: &[&Issuer]) -> Result<Option<u32>, EngineError> {
+        let remaining = path.iter().zip(1..).filter_map(|(issuer, depth): (_, i64)| {
+            issuer.certificate.path_length.map(|length| i64::from(length) - depth)
+        });
+        let limit = remaining.min().map(u32::try_from).transpose();
+        limit.map_err(|_| EngineError::invalid("the issuer's maximum path length allows no further CA"))
     }
 
     pub(super) fn constraints(&self) -> Result<Constraints, EngineError> {

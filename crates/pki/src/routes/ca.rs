@@ -24,11 +24,12 @@ const IS_DEFAULT: Field = Field::new("is_default", Flag, "").labeled("Default");
 const DEFAULT: Field = Field::new("default", Text, "A name or ID.");
 const BASIC_CONSTRAINTS: Field =
     Field::new("add_basic_constraints", Flag, "Asks for CA:TRUE, which some CAs need in the CSR.").advanced();
+const SIGNER: Field = Field::new("issuer_ref", Text, "The issuer, unless the path names one.")
+    .labeled("Issuer")
+    .with_default("default");
 const SIGNING: &[Field] = &[
     CSR,
-    Field::new("issuer_ref", Text, "The issuer, unless the path names one.")
-        .labeled("Issuer")
-        .with_default("default"),
+    SIGNER,
     Field::new("use_csr_values", Flag, "Copies the subject, names and extensions.")
         .labeled("Use the CSR's values"),
 ];
@@ -65,6 +66,27 @@ const SIGN: Route = Route::new(Verb::Write, "root/sign-intermediate", "pki.inter
     .with_path_fields(&[ISSUER_IN_PATH])
     .with_fields(join!(SIGNING, CERTIFIED))
     .with_outputs(&[PEM, ISSUING_CA, SERIAL, EXPIRATION]);
+const SELF_ISSUED_SINCE: u32 = 18;
+const CROSS_SIGN: Route = Route::new(Verb::Write, "root/sign-self-issued", "pki.self_issued_sign", Change)
+    .titled(
+        "Cross-sign a root",
+        "Signs another CA's self-issued certificate, and keeps its names and lifetime.",
+    )
+    .as_powerful_as("sign-intermediate")
+    .with_path_fields(&[ISSUER_IN_PATH])
+    .with_fields(&[
+        Field::new("certificate", Lines, "The CA's certificate in PEM.").required().since(SELF_ISSUED_SINCE),
+        SIGNER.since(SELF_ISSUED_SINCE),
+        Field::new(
+            "require_matching_certificate_algorithms",
+            Flag,
+            "Refuses a key type other than the issuer's.",
+        )
+        .labeled("Require the same key type")
+        .advanced()
+        .since(SELF_ISSUED_SINCE),
+    ])
+    .with_outputs(&[PEM, ISSUING_CA]);
 const IMPORT: Route = Route::new(Verb::Write, "issuers/import/bundle", "pki.bundle_import", Change)
     .titled("Import a CA", "Imports CA certificates and their private keys.")
     .on(&KEY)
@@ -100,6 +122,9 @@ pub(super) const ROUTES: &[Route] = &[
     EXPORTED_REQUEST.at("issuers/generate/intermediate/exported"),
     SIGN,
     SIGN.at("issuer/{}/sign-intermediate"),
+    CROSS_SIGN.with_access(Access::Sudo),
+    // As in OpenBao, this path needs no `sudo`.
+    CROSS_SIGN.at("issuer/{}/sign-self-issued"),
     Route::new(Verb::Write, "intermediate/set-signed", "pki.intermediate_set", Change)
         .titled("Import a signed intermediate", "Adds the certificate for a CSR of this mount as an issuer.")
         .with_fields(&[

@@ -16,4 +16,5 @@ mod openssl;
 mod pkilint;
 mod revocation;
 mod roots;
+mod self_issued;
 mod upkeep;

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::{Ca, person};
 use crate::engines::{audit_records, create_token, send, token_with, wait_until};
+use crate::terminal::{expect_code, run};
 use crate::usage::{free, metric, owners};
 use crate::vault::{ADMIN, Vault, expect};
 
@@ -55,6 +56,33 @@ async fn offboarding_lists_the_certificates_of_no_store_roles() {
     let [item] = current.as_slice() else { panic!("{report}") };
     assert_eq!(item["id"], format!("/moved/cert/{}", signed["data"]["serial_number"].as_str().unwrap()));
     assert_eq!(item["kind"], "pki certificate for signed.example.test");
+}
+
+/// A wildcard that was written for an earlier release must not gain the power to create a CA.
+#[tokio::test]
+async fn cross_signing_needs_the_right_to_sign_a_ca_and_is_reported() {
+    let ca = Ca::mount(Vault::start(&[]), "pki").await;
+    ca.admin("POST sys/mounts/other", json!({"type": "pki"})).await;
+    let new =
+        ca.admin("POST other/root/generate/internal", json!({"key_type": "ec", "common_name": "New"})).await;
+    let order = json!({"certificate": new["data"]["certificate"]});
+    let rules = [
+        ("team/*", "update sudo"),
+        ("team/root/sign-intermediate", "deny"),
+        ("team/issuer/+/sign-intermediate", "deny"),
+    ];
+    let limited = token_with(&ca.vault, "limited", &rules).await;
+    for path in ["team/root/sign-self-issued", "team/issuer/default/sign-self-issued"] {
+        send(&ca.vault, &limited, &format!("POST {path}"), order.clone(), 403).await;
+        let check = ["access", "check", "policy:limited", "update", &format!("/{path}")];
+        expect_code(&run(&ca.vault, &check), 4, "");
+    }
+    let token = person(&ca.vault, &[("team/root/sign-self-issued", "update sudo")]).await;
+    send(&ca.vault, &token, "POST team/root/sign-self-issued", order, 200).await;
+    let report = ca.admin("POST admin/people/offboard", json!({"name": "ada"})).await;
+    let id = format!("/team/cert/{}", new["data"]["serial_number"].as_str().unwrap());
+    let items = report["exposure"]["items"].as_array().unwrap();
+    assert!(items.iter().any(|item| item["id"] == id && item["state"] == "current"), "{report}");
 }
 
 #[tokio::test]

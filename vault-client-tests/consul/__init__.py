@@ -1,0 +1,1 @@
+"""Consul Connect, with this vault as its certificate authority."""
