@@ -47,7 +47,8 @@ impl Response {
         &self.json
     }
 
-    pub(crate) fn warnings(&self) -> &[String] {
+    #[must_use]
+    pub fn warnings(&self) -> &[String] {
         &self.warnings
     }
 

@@ -49,7 +49,7 @@ impl LeaseSet {
         let (token, capped) = TokenRenewer::for_client(&client);
         let mut set = LeaseSet {
             _token: token,
-            // The warnings concern capped lifetimes, which the renewal handles.
+            // The warnings concern capped lifetimes, which the renewal handles. `add` reports those of other leases.
             admin: Arc::new(Admin::new(client, |_| {})),
             owns_token,
             leases: Vec::new(),
@@ -70,6 +70,11 @@ impl LeaseSet {
         let requested = Instant::now();
         let response = self.admin.issue_credentials(path).await?;
         let lease = response.lease().with_context(|| printable(&format!("{path} returned no lease")))?;
+        if !can_be_revoked(&lease) {
+            for warning in response.warnings() {
+                report_from_background(&printable(&format!("warning: {path}: {warning}")));
+            }
+        }
         let renewal =
             lease_renewal::keep_alive(self.admin.clone(), self.leases.len(), lease.clone(), requested);
         self.renewals.spawn(renewal);
@@ -109,7 +114,7 @@ impl LeaseSet {
             return;
         }
         for (lease, result) in self.leases.iter().zip(results) {
-            let Err(error) = result else { continue };
+            let Some(error) = result.err().filter(|_| can_be_revoked(lease)) else { continue };
             let role = lease.id.rsplit_once('/').map_or("", |(role, _)| role);
             let cause = match &error {
                 // Its leases have ended with the token.
@@ -127,6 +132,12 @@ impl LeaseSet {
             )));
         }
     }
+}
+
+/// A lease is not renewable if its credential has a fixed end, as an AWS session has. Revoking it then only removes its
+/// record, and no right would change that.
+fn can_be_revoked(lease: &Lease) -> bool {
+    lease.is_renewable
 }
 
 async fn revoke(admin: &Admin, id: &str) -> Result<(), AdminError> {

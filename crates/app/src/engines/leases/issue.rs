@@ -1,5 +1,6 @@
 //! Commits a pending lease before the engine creates its credential, and confirms it afterwards.
 
+use hyperion_vault_core::duration::format_go;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
@@ -20,6 +21,8 @@ use crate::failpoint;
 
 /// How long a lease may stay pending: the engine's time, and the time to commit the lease.
 pub(in crate::engines) const PENDING_MAX: Seconds = Seconds::new(LEASE_SETUP_MAX.get() + 5);
+/// How far the clock of the system that dates a credential may be ahead.
+const ISSUER_CLOCK_SKEW_MAX: Seconds = Seconds::new(60);
 const ID_ALPHABET: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 const ID_RANDOM_CHARS: usize = 24;
 const TOKEN_ENDED: &str = "cannot issue a lease, because it would be revoked at once: the token has expired, was \
@@ -76,6 +79,11 @@ impl MountHost<'_> {
             self.effective_limits(LeaseLimits { ttl: new.ttl, max_ttl: new.max_ttl })?;
         let expires_at_max = now.plus(max_ttl);
         let (expires_at, warnings) = lifetime.limit(now, ttl, expires_at_max);
+        // The limits of a lease say nothing about a credential that outlives it.
+        let warnings = match new.valid_until {
+            Some(end) => Vec::from_iter(self.outlasting_warning(new.ttl, end)?),
+            None => warnings,
+        };
         let due_at = now.plus(PENDING_MAX);
         let record = LeaseRecord {
             state: LeaseState::Pending,
@@ -92,6 +100,22 @@ impl MountHost<'_> {
         let NewLease { resource, data, .. } = new;
         let stored = StoredLease { id, revision: None, record, resource, data, owner: None, due_at };
         Ok(BegunLease { stored, token, warnings })
+    }
+
+    /// Warns if a credential that was requested for `ttl`, and works until `end`, outlasts the limit of the mount.
+    fn outlasting_warning(&self, ttl: Seconds, end: Timestamp) -> Result<Option<String>, AppError> {
+        let limit =
+            self.effective_limits(LeaseLimits { ttl: Seconds::ZERO, max_ttl: Seconds::ZERO })?.max_ttl;
+        let present = self.engines.replica.present_time();
+        let outlasts = ttl > limit || end > present.plus(limit).plus(ISSUER_CLOCK_SKEW_MAX);
+        Ok(outlasts.then(|| {
+            format!(
+                "the credential cannot be revoked and works for {}, which is longer than the mount's max_lease_ttl \
+                 of {}",
+                format_go(end.since(present)),
+                format_go(limit)
+            )
+        }))
     }
 
     /// Applies the defaults and the limit of the mount to an engine's limits.

@@ -248,6 +248,35 @@ async fn run_replaces_every_inherited_aws_credential() {
     );
 }
 
+/// Regression test: `run` advised a right to revoke a session, and a role's limit silently overrode the mount's.
+#[tokio::test]
+async fn run_warns_only_of_what_can_be_changed() {
+    let (vault, _server) = start().await;
+    token_with(&vault, "deploy", &[("aws/creds/*", "read")]).await;
+    let token = create_token(&vault, ADMIN, json!({"policies": ["deploy"], "ttl": "50m"})).await;
+    let warnings = |role: &str| {
+        let mut run = command(&vault, &["run", "--lease", &format!("/aws/creds/{role}"), "--", "true"]);
+        let output = run.env("VAULT_TOKEN", &token).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stderr).unwrap()
+    };
+    assert!(warnings("user").contains("sys/leases/revoke/aws/creds/user/*"));
+    vault
+        .admin(Method::POST, "/v1/aws/roles/session")
+        .json(&json!({"max_sts_ttl": "2h"}))
+        .send()
+        .await
+        .unwrap()
+        .error_for_status()
+        .unwrap();
+    for (limit, outlasts) in [("30m", true), ("1h", false)] {
+        send(&vault, ADMIN, "POST sys/mounts/aws/tune", json!({"max_lease_ttl": limit}), 204).await;
+        let printed = warnings("session");
+        assert_eq!(printed.lines().count(), usize::from(outlasts), "{printed}");
+        assert_eq!(printed.contains("longer than the mount's max_lease_ttl of 30m0s"), outlasts, "{printed}");
+    }
+}
+
 /// Regression test: with `AWS_PROFILE`, the JavaScript SDK ignored the leased keys.
 #[tokio::test]
 async fn run_keeps_a_profiles_settings_but_not_its_identity() {
