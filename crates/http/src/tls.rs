@@ -1,17 +1,21 @@
 //! Loads the API's TLS configuration from PEM files and reloads it when they change.
 //!
-//! A reload only affects new handshakes. If the files are inconsistent, for example while being replaced, the previous
-//! configuration stays in use.
+//! A reload only affects new handshakes. The previous configuration stays in use if the files are inconsistent, for
+//! example while being replaced, and if its certificate is valid and the new one is not.
 
 mod any_certificate;
+mod used_names;
+mod validity;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{fmt, fs, io, mem};
 
 use any_certificate::AnyCertificate;
 use arc_swap::ArcSwap;
+use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::text_file::{TextFileError, decode_pem};
 use hyperion_vault_core::time::Timestamp;
 use parking_lot::Mutex;
@@ -25,6 +29,10 @@ use rustls::server::{
 use rustls::version::{TLS12, TLS13};
 use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
 use sha2::{Digest, Sha256};
+pub use used_names::covers;
+use used_names::{Recorder, UsedNames};
+pub use validity::Invalid;
+use validity::Validity;
 use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
 use zeroize::Zeroizing;
@@ -95,7 +103,10 @@ pub struct ReloadableTls {
     is_managed: bool,
     /// Fingerprint of the files at the last load attempt, whether or not it succeeded.
     last_fingerprint: Mutex<Fingerprint>,
+    /// Whether the last attempt ended in [`Reload::HeldBack`], which the passing of time can change.
+    is_held_back: AtomicBool,
     second: Option<SecondCertificate>,
+    used: Arc<UsedNames>,
 }
 
 type Resolver = Arc<dyn ResolvesServerCert>;
@@ -110,7 +121,8 @@ pub struct SecondCertificate {
 #[derive(Clone)]
 struct LoadedTls {
     config: Arc<ServerConfig>,
-    not_after: Option<Timestamp>,
+    leaf: Option<CertificateDer<'static>>,
+    validity: Option<Validity>,
     dns_names: Vec<String>,
 }
 
@@ -124,6 +136,8 @@ pub enum Reload {
     Unchanged,
     /// New handshakes use the reloaded files.
     Reloaded,
+    /// The previous certificate stays in use, because it is valid and the new one is not.
+    HeldBack(Invalid),
 }
 
 impl ReloadableTls {
@@ -134,13 +148,16 @@ impl ReloadableTls {
     /// Returns [`TlsError`] if a file is missing or malformed, or the key does not match the certificate.
     pub fn open(files: TlsFiles) -> Result<ReloadableTls, TlsError> {
         let content = PemFiles::read(&files)?;
-        let current = ArcSwap::from_pointee(content.current(&files)?);
+        let used = Arc::default();
+        let current = ArcSwap::from_pointee(content.load(&files, &used)?);
         Ok(ReloadableTls {
             files,
             current,
             is_managed: false,
             last_fingerprint: Mutex::new(content.fingerprint()),
+            is_held_back: AtomicBool::new(false),
             second: None,
+            used,
         })
     }
 
@@ -161,14 +178,16 @@ impl ReloadableTls {
             .map_err(TlsError::Library)?
             .with_client_cert_verifier(verifier)
             .with_cert_resolver(Arc::new(ResolvesServerCertUsingSni::new()));
-        let empty = LoadedTls { config: Arc::new(config), not_after: None, dns_names: Vec::new() };
+        let empty = LoadedTls { config: Arc::new(config), leaf: None, validity: None, dns_names: Vec::new() };
         let current = ArcSwap::from_pointee(empty);
         Ok(ReloadableTls {
             files,
             current,
             is_managed: true,
             last_fingerprint: Mutex::default(),
+            is_held_back: AtomicBool::new(false),
             second: None,
+            used: Arc::default(),
         })
     }
 
@@ -197,7 +216,39 @@ impl ReloadableTls {
     /// Returns the earliest expiry in the server's chain, or `None` if there is none or it could not be parsed.
     #[must_use]
     pub fn not_after(&self) -> Option<Timestamp> {
-        self.current.load().not_after
+        self.current.load().validity.as_ref().map(Validity::not_after)
+    }
+
+    #[must_use]
+    pub fn certificate_file(&self) -> &Path {
+        &self.files.certificate
+    }
+
+    /// Returns the names that clients have used lately, and that only an earlier certificate had.
+    #[must_use]
+    pub fn missing_names(&self) -> Vec<String> {
+        let current = self.current.load();
+        let is_served = |name: &String| {
+            current.leaf.as_ref().is_some_and(|leaf| covers(leaf, name))
+                || self.second.as_ref().is_some_and(|second| second.names.contains(name))
+        };
+        self.used.list().into_iter().filter(|name| !is_served(name)).collect()
+    }
+
+    /// Counts a name as used now, unless its last use is known.
+    pub fn add_used_name(&self, name: &str) {
+        self.used.add(name);
+    }
+
+    /// Returns why a reload would hold back the certificate that is in the files now. Changes nothing.
+    #[must_use]
+    pub fn held_back(&self, now: Timestamp) -> Option<Invalid> {
+        let content = PemFiles::read(&self.files).ok()?;
+        self.objection(&content.load(&self.files, &self.used).ok()?, now)
+    }
+
+    fn objection(&self, new: &LoadedTls, now: Timestamp) -> Option<Invalid> {
+        new.validity.as_ref()?.worse_than(self.current.load().validity.as_ref()?, now)
     }
 
     /// Returns whether any of the certificate's DNS names matches the predicate.
@@ -206,32 +257,33 @@ impl ReloadableTls {
         self.current.load().dns_names.iter().any(|name| is_name(name))
     }
 
-    /// Reloads the files if they have changed since the last attempt.
+    /// Reloads the files if they have changed since the last attempt, or if a certificate that was held back is now due.
     ///
     /// # Errors
     ///
     /// On error, the previous configuration stays in use. Invalid files are not retried until one of them changes.
-    pub fn reload_if_changed(&self) -> Result<Reload, TlsError> {
+    pub fn reload_if_changed(&self, now: Timestamp) -> Result<Reload, TlsError> {
         if self.is_managed && !self.files.certificate.exists() {
             return Ok(Reload::Unchanged);
         }
         let content = PemFiles::read(&self.files)?;
-        if self.swap_fingerprint(&content) == content.fingerprint() {
-            Ok(Reload::Unchanged)
-        } else {
-            self.install(&content)
+        if self.swap_fingerprint(&content) != content.fingerprint() {
+            return self.install(&content, now);
         }
+        let is_due =
+            self.is_held_back.load(Ordering::Relaxed) && self.install(&content, now)? == Reload::Reloaded;
+        Ok(if is_due { Reload::Reloaded } else { Reload::Unchanged })
     }
 
-    /// Reloads the files unconditionally.
+    /// Reloads the files, whether or not they have changed.
     ///
     /// # Errors
     ///
     /// On error, the previous configuration stays in use.
-    pub fn reload(&self) -> Result<Reload, TlsError> {
+    pub fn reload(&self, now: Timestamp) -> Result<Reload, TlsError> {
         let content = PemFiles::read(&self.files)?;
         self.swap_fingerprint(&content);
-        self.install(&content)
+        self.install(&content, now)
     }
 
     /// Stores the fingerprint of `content` and returns the previous one.
@@ -240,18 +292,25 @@ impl ReloadableTls {
         mem::replace(&mut last_fingerprint, content.fingerprint())
     }
 
-    fn install(&self, content: &PemFiles) -> Result<Reload, TlsError> {
-        self.store(content.current(&self.files)?);
+    fn install(&self, content: &PemFiles, now: Timestamp) -> Result<Reload, TlsError> {
+        self.is_held_back.store(false, Ordering::Relaxed);
+        let loaded = content.load(&self.files, &self.used)?;
+        if let Some(reason) = self.objection(&loaded, now) {
+            self.is_held_back.store(true, Ordering::Relaxed);
+            return Ok(Reload::HeldBack(reason));
+        }
+        self.store(loaded);
         Ok(Reload::Reloaded)
     }
 
     /// Polls the files and reloads them when they change. Never returns.
-    pub async fn follow(self: Arc<Self>) {
+    pub async fn follow(self: Arc<Self>, clock: Arc<dyn Clock>) {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             let tls = Arc::clone(&self);
+            let now = clock.now();
             // Reading the files may block on a slow disk.
-            let result = tokio::task::spawn_blocking(move || tls.reload_if_changed()).await;
+            let result = tokio::task::spawn_blocking(move || tls.reload_if_changed(now)).await;
             if let Ok(result) = result {
                 report(result);
             }
@@ -264,6 +323,9 @@ pub fn report(result: Result<Reload, TlsError>) {
     match result {
         Ok(Reload::Unchanged) => {}
         Ok(Reload::Reloaded) => tracing::info!("reloaded the API certificate"),
+        Ok(Reload::HeldBack(reason)) => {
+            tracing::error!("the new API certificate {reason}; keeping the previous one")
+        }
         Err(error) => {
             tracing::error!("failed to reload the API certificate; keeping the previous one: {error}")
         }
@@ -303,26 +365,17 @@ impl PemFiles {
         hash.finalize().into()
     }
 
-    fn current(&self, files: &TlsFiles) -> Result<LoadedTls, TlsError> {
+    fn load(&self, files: &TlsFiles, used: &Arc<UsedNames>) -> Result<LoadedTls, TlsError> {
         let chain = certificates(&files.certificate, &self.certificate)?;
-        let not_after = not_after(&chain);
-        let dns_names = chain.first().map(dns_names).unwrap_or_default();
-        Ok(LoadedTls { config: server_config(files, self, chain)?, not_after, dns_names })
+        let validity = Validity::of(&chain);
+        let leaf = chain.first().cloned();
+        let dns_names = leaf.as_ref().map(dns_names).unwrap_or_default();
+        let mut config = server_config(files, self, chain)?;
+        if let Some(leaf) = leaf.clone() {
+            config.cert_resolver = Arc::new(Recorder::new(config.cert_resolver, leaf, Arc::clone(used)));
+        }
+        Ok(LoadedTls { config: Arc::new(config), leaf, validity, dns_names })
     }
-}
-
-/// Ignores the certificates that have issued no other in the chain, and outdated copies of a CA.
-fn not_after(chain: &[CertificateDer<'_>]) -> Option<Timestamp> {
-    let parsed = Vec::from_iter(chain.iter().map_while(|der| Some(parse_x509_certificate(der).ok()?.1)));
-    let path = std::iter::successors(parsed.first(), |link| {
-        parsed
-            .iter()
-            .filter(|ca| ca.subject() == link.issuer())
-            .max_by_key(|ca| ca.validity().not_after.timestamp())
-    });
-    let end = path.take(parsed.len()).map(|link| link.validity().not_after.timestamp()).min()?;
-    let seconds = u64::try_from(end).ok()?;
-    Some(Timestamp::from_unix_ms(seconds.saturating_mul(1_000)))
 }
 
 /// Returns the DNS subject alternative names. Browsers ignore the common name (RFC 9110, section 4.3.4).
@@ -341,7 +394,7 @@ fn server_config(
     files: &TlsFiles,
     content: &PemFiles,
     chain: Vec<CertificateDer<'static>>,
-) -> Result<Arc<ServerConfig>, TlsError> {
+) -> Result<ServerConfig, TlsError> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let ca_file = files.client_ca.as_deref().zip(content.client_ca.as_ref());
     let verifier = match files.client_auth {
@@ -360,7 +413,7 @@ fn server_config(
             source,
         })?;
     config.alpn_protocols = ALPN_PROTOCOLS.map(<[u8]>::to_vec).to_vec();
-    Ok(Arc::new(config))
+    Ok(config)
 }
 
 fn versions(min: TlsVersion) -> Vec<&'static SupportedProtocolVersion> {

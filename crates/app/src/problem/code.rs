@@ -98,6 +98,7 @@ codes! {
     CertificateExpiring = "certificate_expiring", Warning, Risk, "A node's TLS certificate expires soon" => CertificateExpired;
     CertificateExpired = "certificate_expired", Critical, Fault, "A node's TLS certificate has expired";
     ReloadFailing = "reload_failing", Warning, Transient, "A node cannot load a certificate or credential file";
+    CertificateNameMissing = "certificate_name_missing", Warning, Risk, "A node's TLS certificate lacks a name that clients use";
     CertificateRenewalFailing = "certificate_renewal_failing", Warning, Transient, "A node cannot obtain a TLS certificate";
 
     AuditFailing = "audit_failing", Critical, Transient, "A node cannot write its audit log";
@@ -107,6 +108,8 @@ codes! {
     AuditDeviceFailing = "audit_device_failing", Critical, Transient, "An audit device lacks records";
     AuditRetentionShort = "audit_retention_short", Warning, Risk, "Audit records will not be kept long enough";
     AuditRecordsMissing = "audit_records_missing", Warning, Risk, "Audit records were deleted too early";
+    AuditDiscarded = "audit_discarded", Warning, Loss, "Audit records were given up before they were archived";
+    FileError = "file_error", Critical, Loss, "A node found an error in its own files";
     GrantsAltered = "grants_altered", Critical, Fault, "Stored records failed their integrity check";
 
     KmsUnusable = "kms_unusable", Critical, Transient, "A node cannot use the KMS";

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
+use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_fixtures::clock::START_MS;
 use hyperion_vault_fixtures::socket::{read_to_close, read_until};
 use hyperion_vault_http::serve::{ConnectionLimits, Drained};
-use hyperion_vault_http::tls::{ClientAuth, Reload, ReloadableTls, TlsError, TlsFiles, TlsVersion};
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
+use hyperion_vault_http::tls::{ClientAuth, Invalid, Reload, ReloadableTls, TlsError, TlsFiles, TlsVersion};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, date_time_ymd};
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::version::{TLS12, TLS13};
@@ -21,6 +23,8 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use crate::harness::{TestServer, get_request, short_limits};
+
+const NOW: Timestamp = Timestamp::from_unix_ms(START_MS);
 
 type Issuer = CertifiedIssuer<'static, KeyPair>;
 
@@ -273,22 +277,92 @@ async fn reloads_certificate_without_closing_connections() {
     let server = TestServer::start(ConnectionLimits::default(), Some(Arc::clone(&tls))).await;
     let before = presented(&server, &ca).await;
     let mut open = connect(&server, &ca, &TLS13, None).await.unwrap();
-    assert_eq!(tls.reload_if_changed().unwrap(), Reload::Unchanged);
+    assert_eq!(tls.reload_if_changed(NOW).unwrap(), Reload::Unchanged);
 
     let (certificate, key) = issue(&ca, "localhost");
     write(dir.path(), "server.pem", &certificate.pem());
-    let torn = tls.reload_if_changed().unwrap_err();
+    let torn = tls.reload_if_changed(NOW).unwrap_err();
     assert!(matches!(torn, TlsError::BadIdentity { .. }), "{torn}");
-    assert_eq!(tls.reload_if_changed().unwrap(), Reload::Unchanged, "reported twice");
+    assert_eq!(tls.reload_if_changed(NOW).unwrap(), Reload::Unchanged, "reported twice");
     assert_eq!(presented(&server, &ca).await, before, "a mismatched pair was loaded");
 
     write(dir.path(), "server.key", &key.serialize_pem());
-    assert_eq!(tls.reload_if_changed().unwrap(), Reload::Reloaded);
+    assert_eq!(tls.reload_if_changed(NOW).unwrap(), Reload::Reloaded);
     assert_eq!(presented(&server, &ca).await, *certificate.der());
     open.write_all(get_request("/peer").as_bytes()).await.unwrap();
     read_until(&mut open, "127.0.0.1").await;
 
     fs::remove_file(dir.path().join("server.pem")).unwrap();
-    assert!(matches!(tls.reload(), Err(TlsError::Unreadable { .. })));
+    assert!(matches!(tls.reload(NOW), Err(TlsError::Unreadable { .. })));
     assert_eq!(presented(&server, &ca).await, *certificate.der());
+}
+
+fn year(year: i32) -> Timestamp {
+    Timestamp::from_unix_ms(date_time_ymd(year, 6, 1).unix_timestamp().unsigned_abs() * 1_000)
+}
+
+/// Replaces the pair with one that is valid from the start of one year to the start of another.
+fn install(files: &TlsFiles, ca: &Issuer, names: &[&str], [start, end]: [i32; 2]) {
+    let key = KeyPair::generate().unwrap();
+    let mut params =
+        CertificateParams::new(Vec::from_iter(names.iter().map(|name| (*name).to_owned()))).unwrap();
+    params.not_before = date_time_ymd(start, 1, 1);
+    params.not_after = date_time_ymd(end, 1, 1);
+    fs::write(&files.certificate, params.signed_by(&key, ca).unwrap().pem()).unwrap();
+    fs::write(&files.key, key.serialize_pem()).unwrap();
+}
+
+/// Regression test: a reload replaced a valid certificate with an expired one.
+#[test]
+fn keeps_a_valid_certificate_until_the_new_one_is_no_worse() {
+    let ca = ca();
+    let (files, _dir) = files(&ca, None);
+    install(&files, &ca, &["localhost"], [2020, 2040]);
+    let tls = ReloadableTls::open(files.clone()).unwrap();
+    let first_end = tls.not_after();
+    for (years, reason) in [([2020, 2021], Invalid::Expired), ([2035, 2045], Invalid::NotYetValid)] {
+        install(&files, &ca, &["localhost"], years);
+        assert_eq!(tls.held_back(year(2030)), Some(reason));
+        assert_eq!(tls.reload_if_changed(year(2030)).unwrap(), Reload::HeldBack(reason));
+        assert_eq!(tls.reload_if_changed(year(2030)).unwrap(), Reload::Unchanged, "reported twice");
+        assert_eq!(tls.reload(year(2030)).unwrap(), Reload::HeldBack(reason));
+        assert_eq!(tls.not_after(), first_end);
+    }
+    assert_eq!(tls.reload_if_changed(year(2035)).unwrap(), Reload::Reloaded);
+    assert_eq!(tls.reload_if_changed(year(2035)).unwrap(), Reload::Unchanged);
+    assert!(tls.not_after() > first_end);
+    install(&files, &ca, &["localhost"], [2020, 2048]);
+    assert_eq!(tls.reload_if_changed(year(2050)).unwrap(), Reload::Reloaded, "both have expired");
+}
+
+#[tokio::test]
+async fn misses_only_the_names_that_clients_have_used() {
+    let ca = ca();
+    let (files, _dir) = files(&ca, None);
+    let always = [1975, 4000];
+    install(&files, &ca, &["localhost", "unused.example", "192.0.2.1"], always);
+    let tls = Arc::new(ReloadableTls::open(files.clone()).unwrap());
+    let server = TestServer::start(ConnectionLimits::default(), Some(Arc::clone(&tls))).await;
+    let replace = |names: &[&str]| {
+        install(&files, &ca, names, always);
+        tls.reload(NOW).unwrap();
+        tls.missing_names()
+    };
+    presented(&server, &ca).await;
+    assert_eq!(replace(&["192.0.2.1"]), ["localhost"]);
+
+    let config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
+    let config = config.with_safe_default_protocol_versions().unwrap();
+    let connector = TlsConnector::from(Arc::new(
+        config.with_root_certificates(RootCertStore::empty()).with_no_client_auth(),
+    ));
+    // The client sends the DNS name, and no name for the address.
+    for name in ["never-certified.example", "192.0.2.1"] {
+        connector.connect(ServerName::try_from(name).unwrap(), server.connect().await).await.unwrap_err();
+    }
+    assert_eq!(replace(&["localhost"]), ["192.0.2.1"]);
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(9 * 86_400)).await;
+    tls.add_used_name("192.0.2.1");
+    assert!(tls.missing_names().is_empty());
 }

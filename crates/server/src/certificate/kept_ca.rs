@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::time::{Seconds, Timestamp};
-use hyperion_vault_http::tls::SecondCertificate;
+use hyperion_vault_http::tls::{SecondCertificate, covers};
 use hyperion_vault_trust::{ca_hint, parse_certificates};
 use parking_lot::Mutex;
 use rcgen::KeyPair;
 use rustls::DistinguishedName;
 use rustls::crypto::aws_lc_rs::default_provider;
-use rustls::pki_types::{PrivateKeyDer, ServerName};
-use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert};
+use rustls::pki_types::PrivateKeyDer;
+use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use zeroize::Zeroizing;
 
@@ -92,7 +92,8 @@ impl ResolvesServerCert for Resolver {
         let is_named = hello.server_name().is_some_and(|name| name != "localhost");
         let names = self.kept.names_for(hello.server_name());
         let main = self.main.resolve(hello);
-        let is_former_name = names.iter().any(|name| main.as_ref().is_none_or(|main| !covers(main, name)));
+        let leaf = main.as_ref().and_then(|main| main.cert.first());
+        let is_former_name = names.iter().any(|name| leaf.is_none_or(|leaf| !covers(leaf, name)));
         let is_other_name = is_named && names.is_empty();
         if is_former_name || (is_asked_for && !is_other_name) { self.second().or(main) } else { main }
     }
@@ -102,10 +103,4 @@ impl fmt::Debug for Resolver {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Resolver")
     }
-}
-
-fn covers(certificate: &CertifiedKey, name: &str) -> bool {
-    let leaf = certificate.end_entity_cert().and_then(ParsedCertificate::try_from).ok();
-    leaf.zip(ServerName::try_from(name).ok())
-        .is_some_and(|(leaf, name)| rustls::client::verify_server_name(&leaf, &name).is_ok())
 }

@@ -155,8 +155,9 @@ impl Renewal {
         progress.unsaved = Some(certificate.clone());
         let valid_until = rfc3339(certificate.not_after);
         let tls = Arc::clone(&self.tls);
+        let present = self.clock.now();
         self.on_disk(move |store| {
-            store.save(&certificate).and_then(|()| tls.reload().map_err(io::Error::other))
+            store.save(&certificate).and_then(|()| tls.reload(present).map_err(io::Error::other))
         })
         .await?;
         tracing::info!(valid_until, "obtained a new API certificate");

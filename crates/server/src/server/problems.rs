@@ -14,15 +14,19 @@ use hyperion_vault_app_operations::audit::trails::AuditRetention;
 use hyperion_vault_app_operations::backup::BackupInventory;
 use hyperion_vault_app_operations::keys::rewrap::polls::RewrapProblems;
 use hyperion_vault_app_operations::problems::{
-    AccessProblems, BackupProblems, ExpiredTokens, JobProblems, KeyProblems, Machine, MemberProblems,
-    NodeProblems, Problems, QuotaProblems, RotationProblems, SharedSettings, SlowLinks, TokenlessReads,
-    Traffic, TrafficProblems,
+    AccessProblems, BackupProblems, ExpiredTokens, JobProblems, KeyProblems, MemberProblems, NodeProblems,
+    Problems, QuotaProblems, RotationProblems, SharedSettings, SlowLinks, TokenlessReads, Traffic,
+    TrafficProblems,
 };
+use hyperion_vault_http::tls::ReloadableTls;
 use hyperion_vault_raft::Node;
 use hyperion_vault_telemetry::metrics::{MetricValue, ObservedMetric};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::Components;
+use super::certificate_names::CertificateNames;
+use super::machine::ThisMachine;
 use crate::adapters::membership::RaftMembership;
 use crate::adapters::peers::RaftPeers;
 use crate::certificate::Renewal;
@@ -62,13 +66,15 @@ impl Components {
         &self,
         settings: &Settings,
         inventory: Option<Arc<BackupInventory>>,
+        tls: Option<Arc<ReloadableTls>>,
         renewal: Option<Arc<Renewal>>,
         logins: &Arc<Logins>,
     ) {
         let node = settings.node.id;
         let mut sources: Vec<Arc<dyn Source>> = vec![
-            Arc::new(self.node_problems(node)),
+            Arc::new(self.node_problems(settings)),
             Arc::clone(&self.reloaded_files) as Arc<_>,
+            Arc::new(CertificateNames { node, tls: tls.filter(|_| renewal.is_none()) }),
             Arc::new(MemberProblems { node, membership: Arc::new(RaftMembership(Arc::clone(&self.node))) }),
             Arc::new(SlowLinks { node, membership: Arc::new(RaftMembership(Arc::clone(&self.node))) }),
             Arc::new(SharedSettings::new(node, settings.shared.clone())),
@@ -131,11 +137,12 @@ impl Components {
         sources
     }
 
-    fn node_problems(&self, node: u64) -> NodeProblems {
+    fn node_problems(&self, settings: &Settings) -> NodeProblems {
         NodeProblems {
-            node,
+            node: settings.node.id,
             started_at: Instant::now(),
-            machine: Box::new(ThisMachine { node: Arc::clone(&self.node) }),
+            machine: Box::new(ThisMachine::new(Arc::clone(&self.node), settings)),
+            disks: Mutex::default(),
             replica: Arc::clone(&self.replica),
             grants: Arc::clone(&self.grants),
             audit_log: Arc::clone(&self.audit_log),
@@ -169,15 +176,5 @@ impl Components {
                 kms_throttled: kms.throttled(),
             }
         })
-    }
-}
-
-struct ThisMachine {
-    node: Arc<Node>,
-}
-
-impl Machine for ThisMachine {
-    fn free_bytes(&self) -> u64 {
-        self.node.free_bytes()
     }
 }

@@ -37,6 +37,8 @@ const NOTICE: Seconds = Seconds::new(14 * 86_400);
 /// The files are read at most this often.
 const READ_PAUSE: Duration = Duration::from_secs(1);
 const RELOAD_FIX: &str = "Don't restart the node. Complete the renewal, or put the previous files back.";
+const HELD_BACK_FIX: &str = "Don't restart the node. Install a valid certificate, or put the previous files back. \
+    The node switches to one that is not valid yet once it is.";
 const EXPIRY_FIX: &str = "Replace the certificate and key files, with the whole chain, or remove a CA that \
     clients no longer need. The node reloads them by itself.";
 const MANAGED_CHAIN: &str = "tls/certificate.pem (delete it to order a new chain)";
@@ -44,6 +46,7 @@ const MANAGED_CHAIN: &str = "tls/certificate.pem (delete it to order a new chain
 pub(super) struct ReloadedFiles {
     node: u64,
     clock: Arc<dyn Clock>,
+    api: Option<Arc<ReloadableTls>>,
     /// Locked during a read, so that a hung disk blocks only one thread.
     watched: Arc<Mutex<Vec<Watched>>>,
 }
@@ -53,7 +56,14 @@ struct Watched {
     read_at: Option<Instant>,
     /// Those of the last valid files, which the node still uses.
     ends: Vec<End>,
-    error: Option<String>,
+    fault: Option<Fault>,
+}
+
+/// Why the node does not use the files as they are now.
+enum Fault {
+    Unloadable(String),
+    /// They load, but only the certificate in use is valid.
+    HeldBack(String),
 }
 
 /// Files that are loaded together.
@@ -83,7 +93,11 @@ struct Certificate {
 
 impl ReloadedFiles {
     /// Call this before the key providers are taken out of `settings`.
-    pub(super) fn of(settings: &Settings, clock: Arc<dyn Clock>) -> ReloadedFiles {
+    pub(super) fn of(
+        settings: &Settings,
+        tls: Option<&Arc<ReloadableTls>>,
+        clock: Arc<dyn Clock>,
+    ) -> ReloadedFiles {
         let api = if settings.certificate.is_some() { Files::ManagedApi } else { Files::Api };
         let mut files = Vec::from_iter(settings.tls.clone().map(api));
         if let (Some(_), Some(PeerSecurity::Files(peer))) =
@@ -98,7 +112,7 @@ impl ReloadedFiles {
                 files.extend(transit.credential.file.clone().map(Files::TransitCredential));
             }
         }
-        ReloadedFiles::new(settings.node.id, clock, files)
+        ReloadedFiles { api: tls.cloned(), ..ReloadedFiles::new(settings.node.id, clock, files) }
     }
 
     fn new(node: u64, clock: Arc<dyn Clock>, mut files: Vec<Files>) -> ReloadedFiles {
@@ -106,8 +120,8 @@ impl ReloadedFiles {
         let is_special = |path: &PathBuf| fs::metadata(path).is_ok_and(|found| !found.is_file());
         files.retain(|files| !files.paths().into_iter().any(is_special));
         let watched =
-            files.into_iter().map(|files| Watched { files, read_at: None, ends: Vec::new(), error: None });
-        ReloadedFiles { node, clock, watched: Arc::new(Mutex::new(watched.collect())) }
+            files.into_iter().map(|files| Watched { files, read_at: None, ends: Vec::new(), fault: None });
+        ReloadedFiles { node, clock, api: None, watched: Arc::new(Mutex::new(watched.collect())) }
     }
 
     fn expiry(&self, watched: &[Watched], now: Timestamp) -> Option<Problem> {
@@ -123,6 +137,23 @@ impl ReloadedFiles {
         );
         (!near.is_empty())
             .then(|| Problem::new(code, Subject::Node(self.node), since, causes.join("; "), EXPIRY_FIX))
+    }
+
+    fn faults(&self, watched: &[Watched], now: Timestamp) -> Option<Problem> {
+        let mut causes = Vec::new();
+        let mut fix = HELD_BACK_FIX;
+        for fault in watched.iter().filter_map(|watched| watched.fault.as_ref()) {
+            causes.push(match fault {
+                Fault::HeldBack(reason) => format!("its next start would use the new ones: {reason}"),
+                Fault::Unloadable(error) => {
+                    fix = RELOAD_FIX;
+                    format!("its next start will fail: {error}")
+                }
+            });
+        }
+        let cause = format!("the node still uses the previous files, but {}", causes.join("; "));
+        (!causes.is_empty())
+            .then(|| Problem::new(Code::ReloadFailing, Subject::Node(self.node), now, cause, fix))
     }
 }
 
@@ -145,28 +176,16 @@ impl Source for ReloadedFiles {
             if watched.iter().any(|watched| watched.read_at.is_none_or(|at| at.elapsed() >= READ_PAUSE)) {
                 let node = self.node;
                 let clock = Arc::clone(&self.clock);
+                let api = self.api.clone();
                 let reading = tokio::task::spawn_blocking(move || {
-                    watched.iter_mut().for_each(|watched| watched.read(node, &clock));
+                    watched.iter_mut().for_each(|watched| watched.read(node, &clock, api.as_deref()));
                     watched
                 });
                 watched = reading.await.map_err(AppError::internal)?;
             }
             findings.extend(self.expiry(&watched, now));
-            let errors = Vec::from_iter(watched.iter().filter_map(|watched| watched.error.as_deref()));
-            if !errors.is_empty() {
-                let cause = format!(
-                    "the node still uses the previous files, but its next start will fail: {}",
-                    errors.join("; ")
-                );
-                findings.add(Problem::new(
-                    Code::ReloadFailing,
-                    Subject::Node(self.node),
-                    now,
-                    cause,
-                    RELOAD_FIX,
-                ));
-            }
-            if watched.iter().any(|watched| watched.error.is_some() && watched.ends.is_empty()) {
+            findings.extend(self.faults(&watched, now));
+            if watched.iter().any(|watched| watched.fault.is_some() && watched.ends.is_empty()) {
                 findings.unchecked(|_| true);
             }
             Ok(())
@@ -175,8 +194,11 @@ impl Source for ReloadedFiles {
 }
 
 impl Watched {
-    fn read(&mut self, node: u64, clock: &Arc<dyn Clock>) {
-        self.error = self.files.load(node, clock).map(|ends| self.ends = ends).err();
+    fn read(&mut self, node: u64, clock: &Arc<dyn Clock>, api: Option<&ReloadableTls>) {
+        self.fault = match self.files.held_back(api, clock.now()) {
+            Some(reason) => Some(Fault::HeldBack(reason)),
+            None => self.files.load(node, clock).map(|ends| self.ends = ends).err().map(Fault::Unloadable),
+        };
         self.read_at = Some(Instant::now());
     }
 }
@@ -190,6 +212,20 @@ impl Files {
             Files::Peer(files) => vec![&files.certificate, &files.key, &files.ca],
             Files::TransitIdentity(paths) => paths.iter().collect(),
             Files::TransitCa(path) | Files::TransitCredential(path) => vec![path],
+        }
+    }
+
+    fn held_back(&self, api: Option<&ReloadableTls>, now: Timestamp) -> Option<String> {
+        match self {
+            Files::Api(files) | Files::ManagedApi(files) => {
+                let reason = api?.held_back(now)?;
+                Some(format!("the certificate in {} {reason}", files.certificate.display()))
+            }
+            // A peer certificate that is not valid does not load at all.
+            Files::Peer(_)
+            | Files::TransitCa(_)
+            | Files::TransitIdentity(_)
+            | Files::TransitCredential(_) => None,
         }
     }
 

@@ -77,7 +77,7 @@ scenarios! {
     #[ignore = "long: cargo xtask soak problems"]
     files::vanished_backups => BackupsMissing;
     #[ignore = "long: cargo xtask soak problems"]
-    files::half_copied_renewal => ReloadFailing;
+    files::half_copied_renewal => ReloadFailing | CertificateNameMissing;
     #[ignore = "long: cargo xtask soak problems"]
     nodes::pair_of_nodes => TwoVoters;
     #[ignore = "long: cargo xtask soak problems"]
@@ -92,6 +92,8 @@ scenarios! {
     nodes::distant_nodes => SlowLink | NodeLagging;
     #[ignore = "long: cargo xtask soak problems"]
     audit::small_audit_log => AuditRetentionShort | AuditRecordsMissing | AuditArchiveFailing;
+    #[ignore = "long: cargo xtask soak problems"]
+    audit::lost_evidence => AuditDiscarded | FileError;
 }
 
 /// Returns the codes and subjects whose start a webhook has received, but not their end.

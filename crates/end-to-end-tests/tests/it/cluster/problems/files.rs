@@ -60,22 +60,34 @@ pub(super) async fn half_copied_renewal() -> Stage {
         stage.cluster.set(3, name, path.to_str().unwrap());
         path
     });
-    let renew = || {
+    let renew = |name: &str| {
         let new = KeyPair::generate().unwrap();
-        fs::write(&certificate, rcgen::CertificateParams::default().self_signed(&new).unwrap().pem())
-            .unwrap();
+        let fields = rcgen::CertificateParams::new([name.to_owned()]).unwrap();
+        fs::write(&certificate, fields.self_signed(&new).unwrap().pem()).unwrap();
         new.serialize_pem()
     };
-    fs::write(&key, renew()).unwrap();
+    fs::write(&key, renew("localhost")).unwrap();
+    let port = hyperion_vault_fixtures::port::free_port();
+    stage.cluster.set(3, "VAULT_API_LISTEN", &format!("127.0.0.1:{port}"));
     let address = stage.cluster.raft_address(3);
     stage.cluster.terminate(3).await;
     stage.cluster.spawn(3);
     until("the node has read its files", async || tokio::net::TcpStream::connect(&address).await.ok()).await;
-    let new_key = renew();
+    let client = reqwest::Client::builder().no_proxy().tls_danger_accept_invalid_certs(true).build().unwrap();
+    let url = format!("https://localhost:{port}/healthz");
+    until("a client has used the name", async || client.get(&url).send().await.ok()).await;
+    let new_key = renew("localhost");
     stage.begins(&[(Code::ReloadFailing, "node 3")]).await;
     stage.outlasts(&[Code::ReloadFailing]).await;
     stage.advises(Code::ReloadFailing, "Complete the renewal");
     fs::write(&key, new_key).unwrap();
     stage.ends(&[Code::ReloadFailing]).await;
+
+    fs::write(&key, renew("other.example")).unwrap();
+    stage.begins(&[(Code::CertificateNameMissing, "node 3")]).await;
+    stage.outlasts(&[Code::CertificateNameMissing]).await;
+    stage.advises(Code::CertificateNameMissing, "Install a certificate with these names");
+    fs::write(&key, renew("localhost")).unwrap();
+    stage.ends(&[Code::CertificateNameMissing]).await;
     stage
 }

@@ -1,0 +1,58 @@
+//! When a certificate chain is valid, and whether it may replace another.
+
+use std::ops::Range;
+
+use hyperion_vault_core::time::Timestamp;
+use rustls::pki_types::CertificateDer;
+use x509_parser::certificate::X509Certificate;
+use x509_parser::parse_x509_certificate;
+
+/// Why clients would refuse a chain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Invalid {
+    #[error("has expired")]
+    Expired,
+    #[error("is not valid yet")]
+    NotYetValid,
+    #[error("has an issuer in its chain that has expired or is not valid yet")]
+    Issuer,
+}
+
+#[derive(Clone)]
+pub(super) struct Validity {
+    leaf: Range<Timestamp>,
+    chain: Range<Timestamp>,
+}
+
+impl Validity {
+    /// Ignores the certificates that have issued no other in the chain, and outdated copies of a CA.
+    pub(super) fn of(chain: &[CertificateDer<'_>]) -> Option<Validity> {
+        let parsed = Vec::from_iter(chain.iter().map_while(|der| Some(parse_x509_certificate(der).ok()?.1)));
+        let path = std::iter::successors(parsed.first(), |link| {
+            parsed.iter().filter(|ca| ca.subject() == link.issuer()).max_by_key(|ca| period(ca).end)
+        });
+        let periods = path.take(parsed.len()).map(period);
+        let chain = periods.reduce(|one, other| one.start.max(other.start)..one.end.min(other.end))?;
+        Some(Validity { leaf: period(parsed.first()?), chain })
+    }
+
+    pub(super) fn not_after(&self) -> Timestamp {
+        self.chain.end
+    }
+
+    /// Returns why this chain must not replace `served`. Many clients find a way around an outdated issuer, so the
+    /// leaf is compared separately.
+    pub(super) fn worse_than(&self, served: &Validity, now: Timestamp) -> Option<Invalid> {
+        if served.leaf.contains(&now) && !self.leaf.contains(&now) {
+            return Some(if now < self.leaf.start { Invalid::NotYetValid } else { Invalid::Expired });
+        }
+        (served.chain.contains(&now) && !self.chain.contains(&now)).then_some(Invalid::Issuer)
+    }
+}
+
+fn period(certificate: &X509Certificate<'_>) -> Range<Timestamp> {
+    let validity = certificate.validity();
+    let [start, end] = [validity.not_before, validity.not_after]
+        .map(|time| Timestamp::from_unix_ms(time.timestamp().max(0).unsigned_abs().saturating_mul(1_000)));
+    start..end
+}
