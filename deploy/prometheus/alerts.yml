@@ -20,13 +20,15 @@ groups:
         annotations:
           summary: A node cannot be scraped
           action: Check the node, and that VAULT_METRICS_ALLOWED_IPS includes the address of Prometheus.
-      # A leader without a quorum still reports itself as leader, and a cluster that is down reports no metrics.
+      # A leader without a quorum still reports itself as leader, and a cluster that is down reports no metrics. If only
+      # the leader cannot be scraped, its followers still see it commit.
       - alert: VaultWithoutLeader
         expr: |
           max by (job) (
             hyperion_vault_raft_is_leader
             * (hyperion_vault_cluster_members_reachable > bool hyperion_vault_cluster_members / 2)
           ) < 1
+          unless on (job) max by (job) (hyperion_vault_cluster_committing) == 1
           or max by (job) (up{job="hyperion-vault"}) == 0
         for: 30s
         labels: {severity: critical}

@@ -18,6 +18,22 @@ tests:
             exp_annotations: &without_leader
               summary: No leader has a quorum, so writes fail
               action: Restore a majority of the nodes. See docs/operations/recovery.md for quorum loss.
+  - name: a leader that cannot be scraped counts while its followers see it commit
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hyperion-vault",instance="1"}', values: '0x30'}
+      - {series: 'up{job="hyperion-vault",instance="2"}', values: '1x30'}
+      - {series: 'hyperion_vault_raft_is_leader{job="hyperion-vault",instance="2"}', values: '0x30'}
+      - {series: 'hyperion_vault_cluster_members{job="hyperion-vault",instance="2"}', values: '3x30'}
+      - {series: 'hyperion_vault_cluster_members_reachable{job="hyperion-vault",instance="2"}', values: '3x10 1x20'}
+      - {series: 'hyperion_vault_cluster_committing{job="hyperion-vault",instance="2"}', values: '1x10 0x20'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: VaultWithoutLeader, exp_alerts: []}
+      - eval_time: 20m
+        alertname: VaultWithoutLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, job: hyperion-vault}
+            exp_annotations: *without_leader
   - name: fires near each shared limit and for an old backup
     interval: 1m
     input_series:

@@ -4,6 +4,8 @@ scrape_configs:
     scheme: https
     tls_config:
       ca_file: /etc/prometheus/hyperion-vault-ca.pem
+      # If a node's certificate has only the vault's shared name:
+      # server_name: vault.example.com
     static_configs:
       - targets:
           - vault-1.internal:8200

@@ -56,7 +56,7 @@ pub use keys::{KMS_KEY_ID_BYTES_MAX, Keys, LOCAL_PREVIOUS_KEYS_MAX, Provider};
 pub(crate) use listen::is_loopback;
 use listen::{read_listen, read_plain_listen};
 pub use log::{Log, LogFormat};
-pub use node::{Node, PEERS_MAX};
+pub use node::{Node, PEERS_MAX, certificate_name};
 pub use peer_security::PeerSecurity;
 pub use spellings::{ANY_NETWORK, expand_spellings};
 pub use storage::{Storage, state_file};
@@ -130,15 +130,15 @@ impl Settings {
         let memory_limit_bytes = env.is_set(memory_limit).then(|| env.number(memory_limit));
         let storage = Storage::read(&mut env);
         let tls = read_tls(&mut env, &storage);
+        let node = Node::read(&mut env);
         let (certificate, private_ca, kept_ca) =
-            certificate::read_certificate(&mut env, &listen, &mut read_file);
+            certificate::read_certificate(&mut env, &listen, &node, &mut read_file);
         let keys = Keys::read(&mut env);
         let access = Access::read(&mut env);
         let hosts = read_hosts(&mut env, &listen, access.behind_proxy());
         let backup = Backup::read(&mut env);
         let audit = read_audit(&mut env, &storage, &backup);
         let workers = Workers::read(&mut env);
-        let node = Node::read(&mut env);
         let peer_security = PeerSecurity::read(&mut env, &node, &keys);
         let log = Log::read(&mut env);
         if tls.is_none() && !is_loopback(&listen) && !access.behind_proxy() {

@@ -16,6 +16,7 @@ use zeroize::Zeroizing;
 use super::environment::Environment;
 use super::error::quote;
 use super::listen::read_plain_listen;
+use super::node::{Node, certificate_name};
 use super::settings_table::{
     ACME_ACCEPT_TERMS, ACME_ACCOUNT_KEY, ACME_CA_FILE, ACME_CONTACT, ACME_DIRECTORY, ACME_EAB_KEY,
     ACME_EAB_KEY_ID, ACME_LISTEN, Setting, TLS_CA_CERT, TLS_CA_KEY, TLS_CA_NAMES, TLS_CERT, TLS_NAMES,
@@ -54,10 +55,11 @@ fn is_ca_the_source(env: &Environment) -> bool {
 pub(super) fn read_certificate(
     env: &mut Environment,
     api: &Listen,
+    node: &Node,
     read_file: ReadFile<'_>,
 ) -> (Option<Managed>, Option<ServerCa>, Option<KeptCa>) {
     check_combination(env);
-    let names = env.parse(&TLS_NAMES, parse_names).unwrap_or_default();
+    let mut names = env.parse(&TLS_NAMES, parse_names).unwrap_or_default();
     let ca = read_private_ca(env, read_file).map(Arc::new);
     let kept = ca.clone().and_then(|ca| read_kept_ca(env, ca, &names));
     if env.is_set(&ACME_DIRECTORY) {
@@ -65,6 +67,10 @@ pub(super) fn read_certificate(
     }
     let Some(ca) = ca.filter(|_| is_ca_the_source(env)) else { return (None, None, kept) };
     check_scope(env, &TLS_NAMES, &ca, &names);
+    // Monitoring reaches each node by its own name.
+    names.extend(node.own_address().and_then(certificate_name).filter(|name| ca.check_name(name).is_ok()));
+    names.sort();
+    names.dedup();
     let public = ca.public().clone();
     (Some(Managed { names, issuer: ca, challenges: None }), Some(public), kept)
 }

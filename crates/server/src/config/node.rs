@@ -66,6 +66,15 @@ impl Node {
     }
 }
 
+/// Returns the host as a certificate would have it, unless only this machine can reach it.
+#[must_use]
+pub fn certificate_name(HostPort { host, .. }: &HostPort) -> Option<String> {
+    match host.parse::<IpAddr>() {
+        Ok(address) => (!address.is_loopback() && !address.is_unspecified()).then(|| address.to_string()),
+        Err(_) => Some(host.trim_end_matches('.').to_ascii_lowercase()).filter(|name| name != "localhost"),
+    }
+}
+
 /// Reports every invalid entry.
 fn read_peers(env: &mut Environment, own_id: u64) -> BTreeMap<u64, HostPort> {
     let text = env.parse(&PEERS, |text| Ok::<_, String>(text.to_owned())).unwrap_or_default();

@@ -6,7 +6,7 @@ pub const TLS_NAMES: Setting = Setting {
     name: "VAULT_TLS_NAMES",
     values: Values::Text("DNS names and IP addresses, comma-separated"),
     default: Default::Unset("required with ACME or a private CA"),
-    doc: "Names in the [certificate that this node obtains and renews](../operations/https.md): the one that the nodes share, and its own.",
+    doc: "Names in the [certificate that this node obtains and renews](../operations/https.md): the one that the nodes share, and its own. A private CA adds the node's host in `VAULT_PEERS` if its scope allows.",
 };
 pub const TLS_CA_CERT: Setting = Setting {
     name: "VAULT_TLS_CA_CERT",

@@ -1,7 +1,10 @@
 //! The settings of a certificate that the node renews.
 
+use hyperion_vault_core::time::Timestamp;
+
 use super::*;
 use crate::certificate::acme::AccountKey;
+use crate::private_ca::PrivateCa;
 
 fn acme(key: &str) -> [(&str, &str); 4] {
     [
@@ -40,5 +43,31 @@ fn incomplete_or_invalid_settings_are_named() {
     ] {
         let errors = error_messages(&[&[invalid][..], &acme(&key)].concat()).concat();
         assert!(errors.contains(invalid.0) && !errors.contains("s3cr3t"), "{errors}");
+    }
+}
+
+/// Regression test: the first node's certificate had only the shared name, so it could not be scraped by its own.
+#[test]
+fn a_private_ca_also_certifies_the_nodes_own_name() {
+    let ca = PrivateCa::generate(&["vault.test".to_owned()], Timestamp::EPOCH).unwrap();
+    let both = [ca.key_pem().as_str(), ca.certificate_pem()].concat();
+    for (host, expected) in [
+        ("Node1.vault.test", "node1.vault.test,vault.test"),
+        ("10.0.0.1", "10.0.0.1,vault.test"),
+        ("vault.test", "vault.test"),
+        ("127.0.0.1", "vault.test"),
+        ("outside.test", "vault.test"),
+    ] {
+        let peers = format!("1={host}:8300");
+        let vars = env(&[
+            ("VAULT_TLS_CA_CERT", "ca.pem"),
+            ("VAULT_TLS_CA_KEY", "ca.pem"),
+            ("VAULT_TLS_NAMES", "vault.test"),
+            ("VAULT_PEERS", &peers),
+            ("VAULT_LOCAL_MASTER_KEY", MASTER_KEY),
+            ("VAULT_CLUSTER_SECRET", MASTER_KEY),
+        ]);
+        let read = Settings::from_env(vars.into_iter(), |_| Ok(Zeroizing::new(both.clone().into_bytes())));
+        assert_eq!(read.unwrap().0.certificate.unwrap().names.join(","), expected);
     }
 }
