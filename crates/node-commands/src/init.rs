@@ -6,8 +6,10 @@ pub(crate) mod args;
 pub(crate) mod bundle;
 mod change;
 mod checks;
+mod copies;
 mod correction;
 mod directories;
+mod disk;
 pub(crate) mod draft;
 mod files;
 mod first_admin;
@@ -16,6 +18,7 @@ pub(crate) mod join;
 pub(crate) mod kit;
 pub(crate) mod layout;
 mod master_key;
+mod own_name;
 mod plan;
 pub(crate) mod private_ca;
 mod questions;
@@ -62,7 +65,7 @@ pub(super) async fn run(args: &InitArgs) -> anyhow::Result<()> {
     if was_finished && !args.new_link {
         return report_finished(&layout, &record);
     }
-    let (settings, warnings) = checks::run(&layout, &record).await.context(UNCHANGED)?;
+    let (settings, warnings) = Box::pin(checks::run(&layout, &record)).await.context(UNCHANGED)?;
     let plan = Plan::new(&layout, &record, settings).context(UNCHANGED)?;
     line(&format!("The checks passed. The plan for {}:", record.draft.address()))?;
     plan.show()?;
@@ -184,6 +187,9 @@ fn report_finished(layout: &Layout, record: &Record) -> anyhow::Result<()> {
         "If the only admin has lost their password or second factor, run it with --new-link --reset-login.",
     )?;
     line(&change::reminder(layout)?)?;
+    if let Some(warning) = own_name::warning(layout, &record.draft, false) {
+        line(&format!("Warning: {warning}"))?;
+    }
     if !layout.is_systemd || !systemd::is_active()? {
         line(&start_command(layout)?)?;
     }

@@ -7,11 +7,13 @@ pub mod auth_methods;
 pub mod certificate;
 pub mod config;
 pub mod dev;
+pub mod file_errors;
 pub mod kit;
 pub mod log_filter;
 pub mod preflight;
 pub mod private_ca;
 pub mod recovery;
 pub mod server;
+pub mod untried;
 
 pub use server::engines::registered as engines;

@@ -2,8 +2,9 @@
 
 use std::fmt::Display;
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_api::time::rfc3339;
@@ -11,14 +12,16 @@ use hyperion_vault_app_operations::backup::BackupStore;
 use hyperion_vault_app_operations::cluster::HostPort;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_http::listen::{Listen, bind};
-use hyperion_vault_http::tls::ClientAuth;
+use hyperion_vault_http::tls::{ClientAuth, covers};
 use hyperion_vault_outbound::{self as outbound, Route, Trusted};
 use hyperion_vault_raft::{DataDir, DataDirError};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{PrivateKeyDer, ServerName};
-use rustls::server::ParsedCertificate;
 use rustls::sign::CertifiedKey;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
 
+use crate::adapters::ldap::insecure;
 use crate::adapters::s3::S3Backups;
 use crate::config::Settings;
 use crate::config::settings_table::Setting;
@@ -108,11 +111,11 @@ pub fn check_certificate(chain: &str, key: &str, name: &str, now: Timestamp) -> 
     let pair = CertifiedKey::from_der(chain, key, &rustls::crypto::aws_lc_rs::default_provider())
         .map_err(failed("the key does not fit the first certificate of the chain"))?;
     let leaf = pair.end_entity_cert().map_err(failed(INVALID))?;
-    let parsed = ParsedCertificate::try_from(leaf).map_err(failed(INVALID))?;
-    let server = ServerName::try_from(name).map_err(failed(name))?;
-    rustls::client::verify_server_name(&parsed, &server).map_err(|_| {
-        CheckFailed(format!("the certificate's subject alternative names do not include {name}"))
-    })?;
+    if !covers(leaf, name) {
+        return Err(CheckFailed(format!(
+            "the certificate's subject alternative names do not include {name}"
+        )));
+    }
     let (_, fields) = x509_parser::parse_x509_certificate(leaf).map_err(failed(INVALID))?;
     let [start, end] = [fields.validity().not_before, fields.validity().not_after]
         .map(|time| Timestamp::from_unix_ms(time.timestamp().max(0).unsigned_abs().saturating_mul(1_000)));
@@ -126,8 +129,29 @@ pub fn check_certificate(chain: &str, key: &str, name: &str, now: Timestamp) -> 
     Ok(())
 }
 
-/// Tries the key providers and lists the backup bucket, with the credentials of this process.
-pub async fn check_services(settings: Settings) -> Result<(), CheckFailed> {
+/// Whether the first certificate of a PEM chain has this name.
+#[must_use]
+pub fn has_name(chain: &str, name: &str) -> bool {
+    let chain = hyperion_vault_trust::parse_certificates(chain.as_bytes()).unwrap_or_default();
+    chain.first().is_some_and(|leaf| covers(leaf, name))
+}
+
+/// Whether the server on this machine presents another certificate for `name` than the first of this PEM chain.
+pub async fn serves_other_certificate(settings: &Settings, name: &str, chain: &str) -> bool {
+    let served = async {
+        let addresses = local_addresses(settings).await.ok()?;
+        let socket = TcpStream::connect(addresses.as_slice()).await.ok()?;
+        let connector = TlsConnector::from(Arc::new(insecure::config().ok()?));
+        let stream = connector.connect(ServerName::try_from(name.to_owned()).ok()?, socket).await.ok()?;
+        stream.get_ref().1.peer_certificates()?.first().cloned()
+    };
+    let served = tokio::time::timeout(REPLY_TIMEOUT, served).await.ok().flatten();
+    let chain = hyperion_vault_trust::parse_certificates(chain.as_bytes()).unwrap_or_default();
+    served.is_some_and(|served| chain.first() != Some(&served))
+}
+
+/// Tries the key providers, with the credentials of this process.
+pub async fn check_master_key(settings: Settings) -> Result<(), CheckFailed> {
     for provider in check_keys(settings.keys).await {
         for step in provider.steps.iter().filter(|step| step.required && !step.is_advisory) {
             let what =
@@ -135,6 +159,11 @@ pub async fn check_services(settings: Settings) -> Result<(), CheckFailed> {
             step.result.as_ref().map_err(failed(&what))?;
         }
     }
+    Ok(())
+}
+
+/// Lists the backup bucket, with the credentials of this process.
+pub async fn check_bucket(settings: Settings) -> Result<(), CheckFailed> {
     if let Some(location) = settings.backup.s3 {
         let listed = async { S3Backups::from_env(location)?.list().await };
         listed.await.map_err(failed("cannot list the backup bucket"))?;
@@ -142,22 +171,26 @@ pub async fn check_services(settings: Settings) -> Result<(), CheckFailed> {
     Ok(())
 }
 
-/// Asks the server on this machine whether it is ready. The request carries no credential, so any certificate will do.
-pub async fn check_ready(settings: &Settings) -> Result<(), CheckFailed> {
-    const SILENT: &str = "no answer";
-    let port = port_of(&settings.listen);
+async fn local_addresses(settings: &Settings) -> Result<Vec<SocketAddr>, CheckFailed> {
     let host = match &settings.listen {
         Listen::Address { host, .. } => host,
         Listen::EveryInterface { .. } => "127.0.0.1",
     };
-    let addresses = hyperion_vault_dns::resolve_current(host, port).await.map_err(failed(host))?;
+    hyperion_vault_dns::resolve_current(host, port_of(&settings.listen)).await.map_err(failed(host))
+}
+
+/// Asks the server on this machine whether it is ready. The request carries no credential, so any certificate will do.
+pub async fn check_ready(settings: &Settings) -> Result<(), CheckFailed> {
+    const SILENT: &str = "no answer";
+    let port = port_of(&settings.listen);
+    let addresses = local_addresses(settings).await?;
     if settings
         .tls
         .as_ref()
         .is_some_and(|tls| tls.client_ca.is_some() && tls.client_auth == ClientAuth::Required)
     {
         // Without a client certificate, only the open port can be seen.
-        return tokio::net::TcpStream::connect(addresses.as_slice()).await.map(drop).map_err(failed(SILENT));
+        return TcpStream::connect(addresses.as_slice()).await.map(drop).map_err(failed(SILENT));
     }
     let client = outbound::Client::new(outbound::Settings {
         trusted: Trusted::DangerAnyServer,

@@ -3,12 +3,14 @@
 mod access_record;
 mod backups;
 mod ca_listener;
+mod certificate_names;
 mod drain;
 pub(crate) mod engines;
 mod file_limit;
 mod frontends;
 mod keys;
 mod known_members;
+mod machine;
 mod node;
 mod notifications;
 mod observed_metrics;
@@ -90,6 +92,7 @@ const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// A running vault.
 pub struct Server {
     address: SocketAddr,
+    clock: Arc<dyn Clock>,
     drain: Arc<Drain>,
     stop: CancellationToken,
     engines: Arc<Engines>,
@@ -256,10 +259,10 @@ impl Server {
     pub fn reload(&self) {
         match (&self.tls, &self.renewal) {
             (Some(tls), Some(renewal)) => {
-                report(tls.reload_if_changed());
+                report(tls.reload_if_changed(self.clock.now()));
                 renewal.retry_now();
             }
-            (Some(tls), None) => report(tls.reload()),
+            (Some(tls), None) => report(tls.reload(self.clock.now())),
             (None, _) => tracing::info!("nothing to reload: the API uses plain HTTP"),
         }
     }
@@ -346,7 +349,7 @@ impl Components {
         let grants = Arc::new(GrantVerifier::new(&hyperion_vault_auth_methods::DECLARATIONS));
         let peers = Arc::new(RaftPeers(Arc::clone(&node)));
         replica.use_keys(&grants);
-        let reloaded_files = Arc::new(reloaded_files::ReloadedFiles::of(settings, node.cluster_clock()));
+        let reloaded_files = Arc::new(reloaded_files::ReloadedFiles::of(settings, tls, node.cluster_clock()));
         let keys = KeyManagement::new(&mut settings.keys, &entropy, observer, (&replica, peers), &grants);
         let envelopes = Arc::new(keys.envelopes(&keys.for_requests, &entropy));
         let secrets =
@@ -460,7 +463,7 @@ impl Components {
         // All frontends share the issuer cache and the concurrency limit for password hashing.
         let logins = Arc::new(self.logins(&settings));
         let inventory = self.backup_inventory(&settings.backup, &stop);
-        self.register_problems(&settings, inventory.clone(), renewal.clone(), &logins);
+        self.register_problems(&settings, inventory.clone(), tls.clone(), renewal.clone(), &logins);
         let access_record = self.access_record(&settings);
         self.node.set_peer_handler(Arc::new(PeerHandler {
             access_record: Arc::downgrade(&access_record),
@@ -483,6 +486,7 @@ impl Components {
             workers.run_shared(inventory);
         }
         known_members::keep(&settings, &self.node, &stop);
+        crate::untried::remove_once_working(&settings, &self.node, &stop);
         let key_maintenance = tokio::spawn(self.keys.maintain());
         let (fitting, plain_sockets) = file_limit::raise_for_connections(listeners.plain.sockets_max());
         let limits = ConnectionLimits {
@@ -495,12 +499,13 @@ impl Components {
         tokio::spawn(Arc::clone(&watches).follow());
         let frontends = self.frontends(settings, logins, tls.clone(), ca_port, &watches, &stop);
         let drain = Arc::clone(&frontends.drain);
-        let tls_watcher = tls.clone().map(|tls| tokio::spawn(tls.follow()));
+        let tls_watcher = tls.clone().map(|tls| tokio::spawn(tls.follow(Arc::clone(&self.clock))));
         let mut serve_tasks =
             listeners.plain.serve(&frontends.for_ca_listener(), &limits, plain_sockets, &stop);
         serve_tasks.push(tokio::spawn(serve(listeners.api, tls.clone(), frontends, limits, stop.clone())));
         Server {
             address,
+            clock: self.clock,
             drain,
             stop,
             engines: Arc::clone(&self.engines),

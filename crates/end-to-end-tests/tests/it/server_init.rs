@@ -6,6 +6,8 @@ mod issuers;
 mod kit;
 mod machine;
 mod refusals;
+mod repairs;
+mod upgrade;
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};

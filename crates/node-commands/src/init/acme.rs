@@ -141,13 +141,17 @@ fn names(draft: &Draft, directory: &str) -> anyhow::Result<String> {
         names.push(&draft.name);
     }
     for name in &names {
-        let is_public = name.rsplit_once('.').is_some_and(|(_, top)| !PRIVATE_DOMAINS.contains(&top));
         ensure!(
-            !addresses::is_lets_encrypt(directory) || (is_public && name.parse::<IpAddr>().is_err()),
+            can_order(name, directory),
             "{name} is not a public DNS name, which Let's Encrypt needs; choose another --name, or --tls private-ca"
         );
     }
     Ok(names.join(","))
+}
+
+pub(super) fn can_order(name: &str, directory: &str) -> bool {
+    let is_public = name.rsplit_once('.').is_some_and(|(_, top)| !PRIVATE_DOMAINS.contains(&top));
+    !addresses::is_lets_encrypt(directory) || (is_public && name.parse::<IpAddr>().is_err())
 }
 
 /// Uses a thread of its own, because the questions block the command's runtime.

@@ -7,7 +7,7 @@ use hyperion_vault_commands::input::env_text;
 use hyperion_vault_server::config::ANY_NETWORK;
 use hyperion_vault_server::config::settings_table::{
     ALLOWED_IPS, API_LISTEN, API_PORT, BACKUP_DIR, BACKUP_S3_URL, CLUSTER_SECRET, DATA_DIR, FORM_CLUSTER,
-    NODE_ID, PEERS, RAFT_TLS_CERT, READ_AUTH, SERVE_CLIENT, TABLE,
+    NODE_ID, PEERS, RAFT_TLS_CERT, READ_AUTH, SERVE_CLIENT, TABLE, TLS_NAMES,
 };
 use hyperion_vault_server::preflight;
 
@@ -15,7 +15,7 @@ use super::args::{InitArgs, parse_admin, parse_host};
 use super::draft::Draft;
 use super::layout::{Layout, absolute};
 use super::questions::{ask, repeat};
-use super::{https, join, kit, master_key, rebuild, settings_file};
+use super::{https, join, kit, master_key, own_name, rebuild, settings_file};
 
 const NAME: &str = "At which DNS name or IP address do clients reach this machine?";
 const NODE_ADDRESS: &str =
@@ -33,6 +33,8 @@ const AWS_SECRETS: [&str; 2] = ["AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"];
 /// Adds the main answers to `args`. A line in the settings file also counts as an answer.
 pub(super) async fn collect(args: &mut InitArgs, layout: &Layout) -> anyhow::Result<Draft> {
     let mut draft = Draft { settings: layout.read_settings()?, ..Draft::default() };
+    let has_names =
+        draft.get(TLS_NAMES.name).is_some() || args.named_settings().any(|name| name == TLS_NAMES.name);
     if args.join.is_some() {
         join::draft(args, layout, &mut draft).await?;
     } else if args.kit.is_some() {
@@ -53,6 +55,10 @@ pub(super) async fn collect(args: &mut InitArgs, layout: &Layout) -> anyhow::Res
         draft.set_file(layout, "VAULT_CLUSTER_SECRET_FILE", "cluster.secret", master_key::generate());
     }
     https::draft(args, layout, &mut draft)?;
+    // A node that joins has its own name as --name.
+    if args.join.is_none() && !has_names {
+        own_name::order(&mut draft).await;
+    }
     allowlist(args, &mut draft)?;
     backups(args, &mut draft)?;
     if let Some(region) = env_text("AWS_REGION") {

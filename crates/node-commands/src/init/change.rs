@@ -11,21 +11,26 @@ use hyperion_vault_commands::output::line;
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_server::config::Settings;
 use hyperion_vault_server::config::settings_table::{
-    ALLOWED_IPS, DATA_DIR, DB_PATH, NODE_ID, PEERS, READ_AUTH,
+    ALLOWED_IPS, DATA_DIR, DB_PATH, NODE_ID, PEERS, READ_AUTH, TLS_NAMES,
 };
 use hyperion_vault_server::preflight;
 
 use self::journal::Journal;
-use super::args::InitArgs;
+use super::args::{InitArgs, Tls};
 use super::bundle::{MASTER_KEY, is_among};
+use super::checks::{Effect, Outcome, Purpose};
 use super::draft::Draft;
 use super::layout::{Layout, absolute};
 use super::record::{Record, Stage};
 use super::rewrite::{Rewrite, marked};
 use super::{
-    UNCHANGED, acme, checks, directories, files, kit, plan, readiness, revision, setup_server, systemd,
-    unchanged,
+    UNCHANGED, acme, checks, directories, files, https, kit, own_name, plan, readiness, revision,
+    setup_server, systemd, unchanged,
 };
+
+/// The prefixes of the settings on which an order of the certificate depends.
+const CERTIFICATE: [&str; 2] = ["VAULT_TLS_", "VAULT_ACME_"];
+const INTERRUPTED: &str = "An earlier change was interrupted, and the server has not run with it. If this one fails, both are undone.";
 
 enum Step {
     CreateAccount,
@@ -43,11 +48,15 @@ struct Change<'a> {
     settings: Settings,
     rewrite: Rewrite,
     was_running: bool,
+    can_start: bool,
     steps: Vec<Step>,
 }
 
 pub(super) async fn run(args: &InitArgs, layout: &Layout) -> anyhow::Result<()> {
-    let Some(change) = Change::plan(args, layout).await.map_err(unchanged)? else {
+    if !args.dry_run {
+        undo_half_written(args, layout).await?;
+    }
+    let Some(change) = Box::pin(Change::plan(args, layout)).await.map_err(unchanged)? else {
         line(&format!("This node already has these settings, so {UNCHANGED}."))?;
         return line(&format!("To apply your own edits of vault.env:\n  {}", command(layout)));
     };
@@ -61,8 +70,7 @@ pub(super) async fn run(args: &InitArgs, layout: &Layout) -> anyhow::Result<()> 
             && Record::of_node(layout)?.draft.settings == change.before.settings,
         "the settings were edited meanwhile; {UNCHANGED}"
     );
-    let is_running = change.is_running_well().await?;
-    let journal = Journal::begin(layout, &change.rewrite, is_running).context(UNCHANGED)?;
+    let journal = Journal::begin(layout, &change.rewrite, change.was_running).context(UNCHANGED)?;
     match change.carry_out().await {
         Ok(()) => change.finish(args, &journal),
         Err(error) => Err(match go_back(layout, &journal).await {
@@ -74,13 +82,24 @@ pub(super) async fn run(args: &InitArgs, layout: &Layout) -> anyhow::Result<()> 
     }
 }
 
+/// A change that was interrupted between two files can leave a CA's certificate beside another CA's key.
+async fn undo_half_written(args: &InitArgs, layout: &Layout) -> anyhow::Result<()> {
+    let Some(journal) = Journal::untried(layout).map_err(unchanged)? else { return Ok(()) };
+    if checks::parse(layout, &Record::of_node(layout)?.draft).is_ok() {
+        return Ok(());
+    }
+    line("An interrupted change has left files with which the server cannot start.")?;
+    confirm(args.yes, "This will put the former ones back.", "yes")?;
+    go_back(layout, &journal).await
+}
+
 pub(super) fn command(layout: &Layout) -> ShellCommand {
     layout.command().literal("--change")
 }
 
 /// What a plain rerun tells the operator to do.
 pub(super) fn reminder(layout: &Layout) -> anyhow::Result<String> {
-    let text = if Journal::read(layout)?.is_some() {
+    let text = if Journal::untried(layout)?.is_some() {
         "A change was interrupted. To finish it, repeat its options with"
     } else if layout.own_settings()?.contains_key(READ_AUTH.name) {
         "To change an answer, add its option to"
@@ -176,17 +195,21 @@ impl<'a> Change<'a> {
         let mut record = Record::of_node(layout)?;
         let before = record.draft.outline();
         revise(args, layout, &mut record)?;
+        let has_names =
+            record.options.join.is_some() || args.named_settings().any(|name| name == TLS_NAMES.name);
+        if https::source(&before) != Some(Tls::Acme) && !has_names {
+            own_name::order(&mut record.draft).await;
+        }
         let rewrite = Rewrite::new(layout, &record.draft)?;
-        let (settings, _) = checks::parse(layout, &record.draft)?;
+        let (mut settings, _) = checks::parse(layout, &record.draft)?;
         let drop_in =
             layout.is_systemd.then(|| systemd::drop_in_for(layout, &record, &settings)).transpose()?;
         let installed = systemd::read_drop_in(layout)?;
         let drop_in = drop_in.filter(|lines| *lines != installed);
         // The server may not be running with what the files say.
-        let is_unapplied = args.given()?.is_empty()
-            || is_public(&record.draft)
-            || drop_in.is_some()
-            || Journal::read(layout)?.is_some();
+        let has_options = !args.given()?.is_empty();
+        let is_unapplied =
+            !has_options || is_public(&record.draft) || drop_in.is_some() || Journal::exists(layout);
         if rewrite.is_empty()
             && !is_unapplied
             && before.name == record.draft.name
@@ -210,26 +233,41 @@ impl<'a> Change<'a> {
             Ok((former, _)) => preflight::ports(&former, acme::port(&before)),
             Err(_) => preflight::ports(&settings, acme::port(&record.draft)),
         };
-        let warnings = checks::for_change(layout, &record, &paths, &held).await?;
-        let notes = notes::consequences(layout, &before, &record.draft)?;
-        record
-            .draft
-            .notes
-            .extend(notes.into_iter().chain(warnings.iter().map(|warning| format!("Warning: {warning}"))));
+        let is_interrupted = Journal::untried(layout)?.is_some();
+        let purpose =
+            if (has_options || args.new_ca) && !is_interrupted { Purpose::Options } else { Purpose::Edits };
+        let effect = Effect { before: &before, purpose, restarts: layout.is_systemd && was_running };
+        let Outcome { mut warnings, can_start } =
+            checks::for_change(layout, &record, effect, &mut paths, &held).await?;
+        let mut notes = notes::consequences(layout, &before, &record.draft)?;
+        if is_interrupted {
+            notes.push(INTERRUPTED.to_owned());
+        } else if has_options
+            && !rewrite.is_empty()
+            && !record.draft.changes(layout, &before, |name| is_among(name, &CERTIFICATE))
+        {
+            warnings.extend(readiness::accept_failing_order(&mut settings));
+        }
+        notes.extend(warnings.iter().map(|warning| format!("Warning: {warning}")));
+        record.draft.notes.extend(notes);
+        let mut change =
+            Change { layout, before, record, settings, rewrite, was_running, can_start, steps: Vec::new() };
+        change.steps = change.steps(paths, drop_in)?;
+        Ok(Some(change))
+    }
+
+    fn steps(&self, paths: Vec<PathBuf>, drop_in: Option<Vec<String>>) -> anyhow::Result<Vec<Step>> {
+        let Change { layout, record, rewrite, .. } = self;
         let needs_account = layout.is_systemd && !(paths.is_empty() && record.draft.files.is_empty());
         let steps = [
             (needs_account && !systemd::has_fixed_account()?).then_some(Step::CreateAccount),
             (!paths.is_empty()).then_some(Step::CreateDirectories(paths)),
             (!rewrite.is_empty()).then_some(Step::WriteSettings),
             drop_in.map(Step::WriteDropIn),
-            if layout.is_systemd {
-                Some(Step::RestartService)
-            } else {
-                (!was_running).then_some(Step::TryServer)
-            },
+            (self.can_start && layout.is_systemd).then_some(Step::RestartService),
+            (self.can_start && !layout.is_systemd && !self.was_running).then_some(Step::TryServer),
         ];
-        let steps = steps.into_iter().flatten().collect();
-        Ok(Some(Change { layout, before, record, settings, rewrite, was_running, steps }))
+        Ok(steps.into_iter().flatten().collect())
     }
 
     fn show(&self) -> anyhow::Result<()> {
@@ -239,21 +277,14 @@ impl<'a> Change<'a> {
         for (step, number) in self.steps.iter().zip(1..) {
             plan::show_step(number, &self.title(step), &self.details(step)?)?;
         }
-        if self.needs_restart() {
+        if !self.can_start {
+            line("The server cannot start for the reason below, so the change is not tried.")?;
+        } else if self.needs_restart() {
             line(
                 "The server is running, and you will have to restart it. To have the change tried, and undone if it fails, stop the server first.",
             )?;
         }
         draft.notes.iter().try_for_each(|note| line(note))
-    }
-
-    /// An interrupted change can leave a service that keeps restarting, and so is active for moments.
-    async fn is_running_well(&self) -> anyhow::Result<bool> {
-        if !self.was_running || Journal::read(self.layout)?.is_none() {
-            return Ok(self.was_running);
-        }
-        let Ok((present, _)) = checks::parse(self.layout, &self.before) else { return Ok(false) };
-        Ok(!readiness::lacks_certificate(&present)? && preflight::check_ready(&present).await.is_ok())
     }
 
     fn needs_restart(&self) -> bool {
@@ -325,9 +356,15 @@ impl<'a> Change<'a> {
         let other_nodes = notes::other_nodes(layout, &self.record.draft, &self.rewrite);
         save_options(args, layout, &mut self.record)?;
         journal.commit(layout)?;
-        let restart = if self.needs_restart() { " Restart the server to apply it." } else { "" };
+        let restart = match (self.can_start, self.needs_restart()) {
+            (false, _) => " It applies at the next start, for which the fault above must be repaired.",
+            (true, true) => " Restart the server to apply it.",
+            (true, false) => "",
+        };
         let mut paragraphs = vec![format!("The change is made.{restart}")];
-        paragraphs.extend((!layout.is_systemd).then(|| super::start_command(layout)).transpose()?);
+        paragraphs.extend(
+            (!layout.is_systemd || !self.can_start).then(|| super::start_command(layout)).transpose()?,
+        );
         paragraphs.extend(notes::login(layout, &self.before, &after)?);
         paragraphs.push(other_nodes);
         line(&format!("\n{}", paragraphs.join("\n\n")))?;
@@ -345,12 +382,19 @@ fn save_options(args: &InitArgs, layout: &Layout, record: &mut Record) -> anyhow
 }
 
 async fn go_back(layout: &Layout, journal: &Journal) -> anyhow::Result<()> {
-    journal.restore(layout)?;
+    let restored = Vec::from_iter(journal.restore(layout)?);
     let restarted = match (layout.is_systemd, journal.was_running) {
-        (true, true) => systemd::restart(&checks::parse(layout, &Record::of_node(layout)?.draft)?.0).await,
+        (true, true) => {
+            let (mut settings, _) = checks::parse(layout, &Record::of_node(layout)?.draft)?;
+            readiness::accept_failing_order(&mut settings);
+            systemd::restart(&settings).await
+        }
         (true, false) => systemd::stop(),
         (false, _) => Ok(()),
     };
     Journal::remove(layout)?;
+    if !restored.is_empty() {
+        line(&format!("Put back: {}.", restored.join(", ")))?;
+    }
     restarted
 }

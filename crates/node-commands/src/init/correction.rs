@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 use hyperion_vault_server::config::settings_table::{
-    DATA_DIR, DB_PATH, KMS_KEY_ID, KMS_MODE, NODE_ID, PEERS, READ_AUTH,
+    DATA_DIR, DB_PATH, KMS_KEY_ID, KMS_MODE, NODE_ID, PEERS, READ_AUTH, TLS_NAMES,
 };
 use hyperion_vault_server::preflight;
 
@@ -12,7 +12,7 @@ use super::draft::Draft;
 use super::layout::Layout;
 use super::record::{Record, Stage};
 use super::revision::{self, KEY_OPTIONS, TLS_OPTIONS};
-use super::{kit, master_key, rebuild};
+use super::{kit, master_key, own_name, rebuild};
 
 /// A repeated option is not applied again, because the operator may have corrected its setting in `vault.env`.
 pub(super) fn apply(args: &InitArgs, layout: &Layout, record: &mut Record) -> anyhow::Result<()> {
@@ -116,6 +116,10 @@ fn is_open(option: &str, record: &Record, has_data: bool) -> bool {
 fn apply_rest(new: &InitArgs, layout: &Layout, record: &mut Record) -> anyhow::Result<()> {
     if let Some(address) = &new.node_address {
         let peers = format!("{}={address}", record.draft.get(NODE_ID.name).unwrap_or("1"));
+        let has_moved = record.draft.get(PEERS.name) != Some(peers.as_str());
+        if let Some(names) = own_name::other_names(&record.draft).filter(|_| has_moved) {
+            record.draft.set(TLS_NAMES.name, names);
+        }
         record.draft.set(PEERS.name, peers);
     }
     if new.admin.is_some() {

@@ -78,6 +78,18 @@ impl Draft {
         Draft { name: self.name.clone(), settings: self.settings.clone(), ..Draft::default() }
     }
 
+    /// Whether one of the selected settings differs from `before`, or names a file that this draft writes.
+    pub(super) fn changes(
+        &self,
+        layout: &Layout,
+        before: &Draft,
+        is_selected: impl Fn(&str) -> bool,
+    ) -> bool {
+        let is_written = |path: &str| self.files.keys().any(|name| layout.file(name) == path);
+        let mut names = self.settings.keys().chain(before.settings.keys()).filter(|name| is_selected(name));
+        names.any(|name| self.get(name) != before.get(name) || self.get(name).is_some_and(is_written))
+    }
+
     /// Removes the settings whose names start with one of `prefixes`, and their files.
     pub(crate) fn remove(&mut self, prefixes: &[&str]) {
         self.settings.retain(|setting, value| {

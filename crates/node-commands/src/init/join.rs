@@ -22,9 +22,9 @@ use hyperion_vault_server::config::settings_table::{NODE_ID, PEERS, TLS_CA_CERT,
 use hyperion_vault_server::config::{Settings, read_secret_file};
 
 use super::args::{InitArgs, parse_host};
-use super::bundle;
 use super::draft::Draft;
 use super::layout::{Layout, Variables};
+use super::{bundle, own_name};
 use crate::invalid_settings;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -52,6 +52,10 @@ pub fn write(
     block_on(async {
         let cluster = client.cluster_health().await.map_err(with_hint)?.report;
         check_source(&settings, &cluster).with_context(|| layout.settings_file().display().to_string())?;
+        let source = Draft { settings: settings.clone(), ..Draft::default() };
+        if let Some(warning) = own_name::warning(&layout, &source, false) {
+            report_error(&format!("warning: {warning}"));
+        }
         let text = pack(&layout, settings, &cluster, id, &address)?.to_text(&instructions(id, &address))?;
         let address = address.to_string();
         let member = match cluster.nodes.iter().find(|node| node.id == id && node.address == address) {

@@ -24,18 +24,18 @@ use hyperion_vault_kms::{Identities, Recipients, generate_recovery_key};
 use hyperion_vault_platform::private;
 use hyperion_vault_server::config::kit::NOT_IN_KIT;
 use hyperion_vault_server::config::settings_table::{
-    BACKUP_DIR, BACKUP_READ_ONLY, BACKUP_S3_URL, DATA_DIR, RECOVERY_RECIPIENTS,
+    BACKUP_DIR, BACKUP_READ_ONLY, BACKUP_S3_URL, DATA_DIR, RECOVERY_RECIPIENTS, TLS_NAMES,
 };
 use rustix::fs::{Access, access};
 use tokio::time::{Instant, sleep};
 use zeroize::Zeroizing;
 
 pub(super) use self::renewal::{is_update, update};
-pub(super) use self::summary::{after_change, note_name};
+pub(super) use self::summary::{after_change, has_setting, note_name};
 use super::args::InitArgs;
-use super::bundle;
 use super::draft::Draft;
 use super::layout::{Layout, absolute};
+use super::{bundle, own_name};
 
 const PATH_DEFAULT: &str = "hyperion-vault-kit.txt";
 /// Entries of the draft's memo.
@@ -122,6 +122,8 @@ pub(super) fn compose(
 fn pack(key: Zeroizing<String>, layout: &Layout, draft: &Draft) -> anyhow::Result<Bundle> {
     let mut kit = Bundle { recovery_key: Some(SecretText::new(key)), ..bundle::pack(layout, draft)? };
     bundle::remove(&mut kit, &NOT_IN_KIT);
+    // A rebuilt node may have another address.
+    kit.settings.extend(own_name::other_names(draft).map(|names| (TLS_NAMES.name.to_owned(), names)));
     Ok(kit)
 }
 

@@ -9,6 +9,7 @@ use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_server::config::{expand_spellings, settings_table, state_file};
 use zeroize::Zeroizing;
 
+use super::disk::{Disk, SystemDisk};
 use super::files::read_if_present;
 use super::settings_file::{self, Reader};
 use super::systemd;
@@ -26,6 +27,7 @@ pub(crate) struct Layout {
     /// The data directory, unless the settings name another.
     pub(crate) data: PathBuf,
     pub(crate) is_systemd: bool,
+    pub(super) disk: Box<dyn Disk>,
 }
 
 impl Layout {
@@ -36,7 +38,7 @@ impl Layout {
             return Ok(Layout::system());
         }
         let config = PathBuf::from(absolute(directory.unwrap_or(Path::new(DIRECTORY_DEFAULT)))?);
-        Ok(Layout { data: config.join("data"), config, is_systemd: false })
+        Ok(Layout { data: config.join("data"), config, is_systemd: false, disk: Box::new(SystemDisk) })
     }
 
     pub(super) fn system() -> Layout {
@@ -44,6 +46,7 @@ impl Layout {
             config: "/etc/hyperion-vault".into(),
             data: "/var/lib/hyperion-vault".into(),
             is_systemd: true,
+            disk: Box::new(SystemDisk),
         }
     }
 

@@ -7,9 +7,10 @@ use hyperion_vault_api::invitations::IssuedInvitation;
 use hyperion_vault_commands::output::line;
 use hyperion_vault_server::config::Settings;
 
+use super::copies::keep_previous;
 use super::layout::Layout;
 use super::record::{Record, Stage};
-use super::rewrite::{Rewrite, keep_previous, marked};
+use super::rewrite::{Rewrite, marked};
 use super::setup_server::SetupServer;
 use super::systemd::{self, Account};
 use super::{directories, files, first_admin, kit, rebuild};

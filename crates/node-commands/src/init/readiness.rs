@@ -7,9 +7,9 @@ use hyperion_vault_commands::output::{line, printable};
 use hyperion_vault_server::certificate::Store;
 use hyperion_vault_server::config::Settings;
 use hyperion_vault_server::preflight;
+use hyperion_vault_server::untried::START_TIMEOUT;
 use tokio::time::{Instant, sleep};
 
-const START_TIMEOUT: Duration = Duration::from_secs(300);
 const EXPLAIN_AFTER: Duration = Duration::from_secs(10);
 const INTERVAL: Duration = Duration::from_millis(100);
 
@@ -25,6 +25,16 @@ pub(super) fn prepare(settings: &Settings) -> anyhow::Result<()> {
 pub(super) fn lacks_certificate(settings: &Settings) -> anyhow::Result<bool> {
     let Some(managed) = &settings.certificate else { return Ok(false) };
     Ok(!Store::beside(&settings.storage.state_file).has(managed)?)
+}
+
+/// If the order of the certificate fails already, makes [`wait`] accept the present one, and returns a warning.
+pub(super) fn accept_failing_order(settings: &mut Settings) -> Option<String> {
+    let store = Store::beside(&settings.storage.state_file);
+    settings.certificate.take_if(|managed| matches!(store.is_failing(managed), Ok(true)))?;
+    Some(
+        "the node cannot get its new certificate, and keeps serving the former one; `status` has the cause"
+            .to_owned(),
+    )
 }
 
 /// Returns once the node is ready and has its certificate.

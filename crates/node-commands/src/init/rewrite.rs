@@ -1,12 +1,9 @@
 //! Brings `vault.env` and the key files in line with a draft. Lines of other settings, and comments, stay as they are.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File, Permissions};
-use std::io::Write;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::fs;
 
 use anyhow::{Context, bail, ensure};
-use hyperion_vault_platform::private;
 use hyperion_vault_server::config::settings_table::{
     API_LISTEN, API_PORT, BACKUP_DIR, BACKUP_S3_URL, DATA_DIR, READ_AUTH, shown,
 };
@@ -97,7 +94,7 @@ impl Rewrite {
     }
 }
 
-fn differences(one: &Variables, other: &Variables) -> BTreeSet<String> {
+pub(super) fn differences(one: &Variables, other: &Variables) -> BTreeSet<String> {
     one.keys().chain(other.keys()).filter(|name| one.get(*name) != other.get(*name)).cloned().collect()
 }
 
@@ -109,29 +106,9 @@ pub(super) fn marked(removed: &[String], added: &[String]) -> Vec<String> {
     lines.iter().map(|(sign, line)| format!("{sign} {line}")).collect()
 }
 
-/// Keeps the former content of a file, which may be the only copy of a key.
-pub(super) fn keep_previous(layout: &Layout, name: &str, content: &str) -> anyhow::Result<()> {
-    replace(layout, &format!("{name}.previous"), content)
-}
-
-/// Durably writes a file beside the settings. An existing one keeps its owner, and the access of its group.
+/// Writes a file beside the settings.
 pub(super) fn replace(layout: &Layout, name: &str, content: &str) -> anyhow::Result<()> {
     // The file may be a link into a directory that is under configuration management.
     let path = fs::canonicalize(layout.config.join(name)).unwrap_or_else(|_| layout.config.join(name));
-    let write = || -> std::io::Result<()> {
-        let mut partial = private::create_beside(&path)?;
-        partial.write_all(content.as_bytes())?;
-        if let Ok(present) = path.metadata()
-            && rustix::process::geteuid().is_root()
-        {
-            fchown(partial.as_file(), Some(present.uid()), Some(present.gid()))?;
-            if present.gid() != 0 {
-                partial.as_file().set_permissions(Permissions::from_mode(present.mode() & 0o640))?;
-            }
-        }
-        partial.as_file().sync_all()?;
-        partial.into_temp_path().persist(&path)?;
-        File::open(path.parent().unwrap_or(&layout.config))?.sync_all()
-    };
-    write().with_context(|| layout.file(name))
+    layout.disk.replace(&path, content).with_context(|| layout.file(name))
 }

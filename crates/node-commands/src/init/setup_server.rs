@@ -7,15 +7,19 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use hyperion_vault_api::client::{Client, ClientConfig};
 use hyperion_vault_api::text::SecretText;
+use hyperion_vault_commands::output::printable;
 use hyperion_vault_core::state::command::RECOVERED_TOKEN_NAME;
 use hyperion_vault_platform::environment::environment;
 use hyperion_vault_platform::{WipedFolder, dirs, private};
 use hyperion_vault_server::config::Settings;
-use hyperion_vault_server::config::settings_table::{API_LISTEN, DATA_DIR, FORM_CLUSTER, NODE_ID, PEERS};
+use hyperion_vault_server::config::settings_table::{
+    API_LISTEN, BACKUP_S3_URL, DATA_DIR, FORM_CLUSTER, NODE_ID, PEERS,
+};
 use tokio::io::AsyncReadExt;
 use tokio::process::{Child, Command};
 use zeroize::Zeroizing;
 
+use super::draft::Draft;
 use super::files::share;
 use super::layout::{Layout, Variables, absolute};
 use super::readiness;
@@ -38,7 +42,7 @@ pub(super) struct SetupServer {
 
 impl SetupServer {
     pub(super) async fn start(layout: &Layout, record: &Record) -> anyhow::Result<SetupServer> {
-        let mut variables = variables(layout, record);
+        let mut variables = variables(layout, &record.draft);
         if record.stage < Stage::Filled {
             variables.extend(record.draft.setup_settings.clone());
             variables.insert(FORM_CLUSTER.name.to_owned(), "true".to_owned());
@@ -70,11 +74,27 @@ impl SetupServer {
     }
 }
 
-/// Tries the KMS and the backup bucket. Credentials that are not installed yet go into a temporary directory.
-pub(super) async fn check(layout: &Layout, record: &Record) -> anyhow::Result<()> {
+#[derive(Clone, Copy)]
+pub(super) enum Service {
+    MasterKey,
+    Bucket,
+}
+
+/// Tries a service with the settings of `draft`. Credentials that are not installed yet go into a temporary directory.
+pub(super) async fn check(
+    service: Service,
+    layout: &Layout,
+    record: &Record,
+    draft: &Draft,
+) -> anyhow::Result<()> {
+    let task = match service {
+        Service::MasterKey => "check",
+        Service::Bucket if draft.get(BACKUP_S3_URL.name).is_none() => return Ok(()),
+        Service::Bucket => "check-bucket",
+    };
     let account = Account::of_service(layout)?;
-    let mut variables = variables(layout, record);
-    let content = |path: &str| record.draft.files.iter().find(|(name, _)| layout.file(name) == path);
+    let mut variables = variables(layout, draft);
+    let content = |path: &str| draft.files.iter().find(|(name, _)| layout.file(name) == path);
     variables.retain(|name, value| {
         let is_own_key = matches!(name.as_str(), "VAULT_LOCAL_MASTER_KEY_FILE" | "VAULT_CLUSTER_SECRET_FILE");
         name != PEERS.name && !(is_own_key && content(value).is_some())
@@ -96,9 +116,18 @@ pub(super) async fn check(layout: &Layout, record: &Record) -> anyhow::Result<()
     } else {
         ""
     };
-    let is_usable = succeeds(spawn("check", layout, record, &variables)?).await?;
+    let mut child = spawn(task, layout, record, &variables)?;
+    let _kept_open = child.stdin.take();
+    let output = child.wait_with_output().await?;
     drop(folders);
-    ensure!(is_usable, "the server could not work with these settings{advice}");
+    let errors = String::from_utf8_lossy(&output.stderr);
+    let cause =
+        Vec::from_iter(errors.lines().map(|line| printable(line.trim_start_matches("hyperion-vault: "))));
+    ensure!(
+        output.status.success(),
+        "the server could not work with these settings: {}{advice}",
+        cause.join("\n")
+    );
     Ok(())
 }
 
@@ -115,8 +144,8 @@ pub(super) async fn try_out(layout: &Layout, record: &Record, settings: &Setting
     ready
 }
 
-fn variables(layout: &Layout, record: &Record) -> Variables {
-    let mut variables = record.draft.settings.clone();
+fn variables(layout: &Layout, draft: &Draft) -> Variables {
+    let mut variables = draft.settings.clone();
     variables.retain(|name, _| !OMITTED.iter().any(|prefix| name.starts_with(prefix)));
     variables.entry(DATA_DIR.name.to_owned()).or_insert_with(|| layout.data.display().to_string());
     let own = [(API_LISTEN.name, "127.0.0.1:0"), ("VAULT_LOG", LOG), ("VAULT_SHUTDOWN_DELAY_SECS", "0")];
@@ -139,7 +168,13 @@ fn spawn(task: &str, layout: &Layout, record: &Record, variables: &Variables) ->
         );
     }
     let output = if task == "try" { Stdio::inherit() } else { Stdio::piped() };
-    command.args(["server", "--setup", task]).envs(variables).stdin(Stdio::piped()).stdout(output);
+    let errors = if task.starts_with("check") { Stdio::piped() } else { Stdio::inherit() };
+    command
+        .args(["server", "--setup", task])
+        .envs(variables)
+        .stdin(Stdio::piped())
+        .stdout(output)
+        .stderr(errors);
     command
         .spawn()
         .with_context(|| format!("failed to run {}", command.as_std().get_program().to_string_lossy()))

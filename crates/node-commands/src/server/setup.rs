@@ -22,8 +22,10 @@ const TOKEN_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, ValueEnum)]
 pub(super) enum Task {
-    /// Try the KMS and the backup bucket
+    /// Try the KMS
     Check,
+    /// Try the backup bucket
+    CheckBucket,
     /// Create the vault if there is none
     Create,
     /// Issue a token as `cluster recover-admin` does, print the address and the token, and serve
@@ -57,7 +59,8 @@ async fn begin(task: Task, mut settings: Settings) -> anyhow::Result<Option<Serv
     }
     let start = |settings| Server::start(settings, Arc::new(|fault| exit_on_fault(fault)));
     match task {
-        Task::Check => preflight::check_services(settings).await?,
+        Task::Check => preflight::check_master_key(settings).await?,
+        Task::CheckBucket => preflight::check_bucket(settings).await?,
         Task::Try => return Ok(Some(start(settings).await?)),
         Task::Create => {
             settings.backup.is_read_only = true;

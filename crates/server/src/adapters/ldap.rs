@@ -1,7 +1,7 @@
 //! Connects to LDAP servers.
 
 mod ber;
-mod insecure;
+pub(crate) mod insecure;
 mod transport;
 
 use std::io;

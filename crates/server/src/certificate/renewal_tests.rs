@@ -163,6 +163,23 @@ async fn a_damaged_file_or_another_name_causes_an_order() {
 }
 
 #[tokio::test]
+async fn an_order_counts_as_failing_only_beside_an_earlier_certificate() {
+    let site = Site::new();
+    let is_failing = |name: &str| {
+        let managed = Managed { names: vec![name.to_owned()], issuer: site.clone(), challenges: None };
+        site.store().is_failing(&managed).unwrap()
+    };
+    site.script().error = Some(IssueError::new("down"));
+    site.run_until(1).await;
+    assert!(!is_failing("vault.test"));
+    site.script().error = None;
+    site.run_until(2).await;
+    site.script().error = Some(IssueError::new("down"));
+    site.start("b.vault.test").round(&mut Progress::default()).await;
+    assert_eq!(["vault.test", "b.vault.test", "c.vault.test"].map(is_failing), [false, true, false]);
+}
+
+#[tokio::test]
 async fn a_certificate_that_cannot_be_saved_is_not_ordered_again() {
     let site = Site::new();
     let obstacle = site.dir.path().join("tls");

@@ -66,6 +66,13 @@ impl Store {
         Ok(self.certificate()?.is_some_and(|stored| stored.order == managed.order()))
     }
 
+    /// Whether the last order for this issuer and these names has failed, and the node serves an earlier certificate.
+    pub fn is_failing(&self, managed: &Managed) -> io::Result<bool> {
+        let order = managed.order();
+        Ok(self.certificate()?.is_some_and(|stored| stored.order != order)
+            && self.failure()?.is_some_and(|failure| failure.order == order))
+    }
+
     /// Returns `None` before the first attempt has ended, and after one that succeeded.
     pub fn failure(&self) -> io::Result<Option<Failure>> {
         let file = unless_missing(read_secret_file(&self.failure_path()))?;

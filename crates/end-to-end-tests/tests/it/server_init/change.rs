@@ -17,6 +17,22 @@ fn settings(machine: &Machine) -> String {
     fs::read_to_string(machine.file("vault.env")).unwrap()
 }
 
+/// Kills a change during its trial. It also sets `VAULT_TLS_CLIENT_CA` to `clients.pem`, which is then missing.
+fn interrupt(machine: &Machine, options: &str) {
+    // The server waits for a writer of this pipe, so the kill comes during the trial.
+    let pipe = machine.home.path().join("clients.pem");
+    assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    let options = format!("{options} --set=VAULT_TLS_CLIENT_CA={}", pipe.display());
+    let mut child = machine.change(&options).stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+    assert!(lines.any(|line| line.unwrap().contains("] Start the server")));
+    let writer = fs::File::create(&pipe).unwrap();
+    child.kill().unwrap();
+    child.wait().unwrap();
+    fs::remove_file(&pipe).unwrap();
+    drop(writer);
+}
+
 #[tokio::test]
 async fn changes_a_running_node_and_undoes_it() {
     let machine = Machine::new();
@@ -79,18 +95,7 @@ fn goes_back_if_the_node_does_not_start_even_after_a_kill() {
     outcome(&mut machine.change(&format!("{FATAL} --new-ca")), 1, "the former settings are back");
     assert!(files() == first);
 
-    // The server waits for a writer of this pipe, so the kill comes during the trial.
-    let pipe = machine.home.path().join("clients.pem");
-    assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
-    let options = format!("--new-ca --set=VAULT_TLS_CLIENT_CA={}", pipe.display());
-    let mut child = machine.change(&options).stdout(Stdio::piped()).spawn().unwrap();
-    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-    assert!(lines.any(|line| line.unwrap().contains("] Start the server")));
-    let writer = fs::File::create(&pipe).unwrap();
-    child.kill().unwrap();
-    child.wait().unwrap();
-    fs::remove_file(&pipe).unwrap();
-    drop(writer);
+    interrupt(&machine, "--new-ca");
     outcome(&mut machine.init(""), 0, "A change was interrupted");
     outcome(&mut machine.change(""), 1, "the former settings are back");
     assert!(files() == first);
@@ -98,6 +103,36 @@ fn goes_back_if_the_node_does_not_start_even_after_a_kill() {
     outcome(&mut machine.change("--new-ca --name=192.0.2.1"), 0, "new fingerprint");
     assert_eq!(fs::read(machine.file("ca.key.previous")).unwrap(), first[2]);
     assert!(files()[2] != first[2] && !machine.file("change.json").exists());
+}
+
+/// Regression test: the failure brought back the CA and the allowlist from before the interrupted change.
+#[tokio::test]
+async fn keeps_an_interrupted_change_with_which_the_server_has_run() {
+    let machine = Machine::new();
+    let printed = outcome(&mut machine.init(""), 0, "");
+    let files = || ["vault.env", "ca.crt", "ca.key"].map(|name| fs::read(machine.file(name)).unwrap());
+    let first = files();
+    // As after a kill between the CA's two files.
+    interrupt(&machine, "--new-ca");
+    fs::write(machine.file("ca.key"), &first[2]).unwrap();
+    outcome(&mut machine.change("--allow=any"), 0, "Put back: VAULT_TLS_CLIENT_CA, ca.crt.");
+    assert!(files() == first);
+
+    interrupt(&machine, "--new-ca --allow=127.0.0.1 --set=VAULT_TLS_CLIENT_AUTH=optional");
+    // This waits until the server of the trial has ended.
+    outcome(&mut machine.init(""), 0, "already set up");
+    fs::write(machine.home.path().join("clients.pem"), &first[1]).unwrap();
+    let server = machine.start(&printed, "ca.crt").await;
+    until("the server has noted its start", async || {
+        (!machine.file("data/vault.untried").exists()).then_some(())
+    })
+    .await;
+    drop(server);
+    let used = files();
+    let failing = format!("{FATAL} --set=VAULT_TLS_CLIENT_AUTH=required --new-ca");
+    outcome(&mut machine.change(&failing), 1, "the former settings are back");
+    assert!(files() == used);
+    assert_eq!(fs::read(machine.file("ca.key.previous")).unwrap(), first[2]);
 }
 
 #[test]

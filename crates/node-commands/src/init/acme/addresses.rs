@@ -30,6 +30,11 @@ pub(super) fn is_lets_encrypt(directory: &str) -> bool {
     directory.split('/').nth(2).is_some_and(|host| host.ends_with(".api.letsencrypt.org"))
 }
 
+/// Whether the service would connect to this address.
+pub(crate) fn can_reach(directory: &str, address: IpAddr) -> bool {
+    !is_lets_encrypt(directory) || !is_private(address)
+}
+
 fn warning(name: &str, is_shared: bool, addresses: &BTreeSet<IpAddr>) -> Option<String> {
     let public: Vec<_> = addresses.iter().filter(|address| !is_private(**address)).collect();
     if public.is_empty() {

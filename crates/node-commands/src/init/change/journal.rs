@@ -1,87 +1,151 @@
-//! `change.json`, which holds what a change replaces until the node has started. It lets a later run go back too.
+//! `change.json`, which holds what a change replaces until the node has started. It lets a later run go back too, but
+//! only while the server has not run with what the interrupted change wrote.
 
-use std::collections::BTreeMap;
-use std::fs::{self, File};
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_engine::secret_json;
+use hyperion_vault_server::untried;
 use serde::{Deserialize, Serialize};
 
+use crate::init::copies::{keep_previous, keep_unused};
 use crate::init::draft::expose;
 use crate::init::files::read_if_present;
 use crate::init::layout::{Layout, SETTINGS_FILE};
-use crate::init::rewrite::{Rewrite, keep_previous, replace};
+use crate::init::rewrite::{Rewrite, differences, replace};
 use crate::init::systemd;
 
 const FILE: &str = "change.json";
+/// The entry of `written` for the `vault.env` that the latest run found, which an interrupted one may have written.
+const FOUND: &str = "found";
 
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Journal {
     /// The former content of files, by name. New files are not taken back, because a CA may already know such a key.
     #[serde(serialize_with = "expose")]
     former: BTreeMap<String, SecretText>,
-    /// The `vault.env` that the change writes.
+    /// The texts of `vault.env` that are not the operator's own edits.
     #[serde(serialize_with = "expose")]
     written: BTreeMap<String, SecretText>,
     drop_in: Vec<String>,
     pub(super) was_running: bool,
+    /// Whether the change created the [`untried`] file. Release 0.7.0 did not.
+    #[serde(default)]
+    is_marked: bool,
 }
 
 impl Journal {
-    /// Ignores the journal if `vault.env` was edited since, because going back would discard those edits.
-    pub(super) fn read(layout: &Layout) -> anyhow::Result<Option<Journal>> {
+    pub(super) fn exists(layout: &Layout) -> bool {
+        layout.config.join(FILE).exists()
+    }
+
+    /// Returns the journal of an interrupted change that a failure may still undo.
+    pub(super) fn untried(layout: &Layout) -> anyhow::Result<Option<Journal>> {
+        let Some(journal) = Journal::read(layout)? else { return Ok(None) };
+        Ok(journal.is_untried(layout)?.then_some(journal))
+    }
+
+    fn read(layout: &Layout) -> anyhow::Result<Option<Journal>> {
         let Some(text) = read_if_present(&layout.config.join(FILE))? else { return Ok(None) };
         // The parser's message could quote a key.
         let journal = serde_json::from_str::<Journal>(&text).ok();
-        let journal = journal
-            .with_context(|| format!("{} is damaged; check vault.env, and delete it", layout.file(FILE)))?;
-        let present = layout.read_text()?;
-        Ok((holds(&journal.former, &present) || holds(&journal.written, &present)).then_some(journal))
+        journal
+            .map(Some)
+            .with_context(|| format!("{} is damaged; check vault.env, and delete it", layout.file(FILE)))
     }
 
-    /// Continues the journal of an interrupted run, unless that left a running node and this is another change.
-    pub(super) fn begin(layout: &Layout, rewrite: &Rewrite, is_running: bool) -> anyhow::Result<Journal> {
-        let mut journal = match Journal::read(layout)? {
-            Some(earlier) if !is_running || holds(&earlier.written, &rewrite.text) => earlier,
-            _ => Journal {
-                drop_in: systemd::read_drop_in(layout)?,
-                was_running: is_running,
-                ..Journal::default()
-            },
-        };
-        journal.former.entry(SETTINGS_FILE.to_owned()).or_insert(SecretText::new(layout.read_text()?));
-        for (name, content) in rewrite.replaced() {
-            journal.former.entry(name.clone()).or_insert_with(|| SecretText::new(content.clone()));
+    /// Needs evidence that no server has run with the change, and that going back would discard no edits.
+    fn is_untried(&self, layout: &Layout) -> anyhow::Result<bool> {
+        let present = layout.read_text()?;
+        let mut known = self.former.get(SETTINGS_FILE).into_iter().chain(self.written.values());
+        if !known.any(|text| text.expose() == present.as_str()) {
+            return Ok(false);
         }
+        let state_file = state_file(layout)?;
+        if self.is_marked {
+            return Ok(untried::path(&state_file).exists());
+        }
+        // Every start writes to the state file.
+        let modified = |path: &Path| path.metadata().and_then(|found| found.modified()).ok();
+        let times = modified(&state_file).zip(modified(&layout.config.join(FILE)));
+        Ok(times.is_some_and(|(state, journal)| state < journal))
+    }
+
+    /// Continues the journal of an untried change. Any other interrupted change counts as made.
+    pub(super) fn begin(layout: &Layout, rewrite: &Rewrite, was_running: bool) -> anyhow::Result<Journal> {
+        let mut journal = match Journal::read(layout)? {
+            Some(earlier) if earlier.is_untried(layout)? => earlier,
+            earlier => {
+                earlier.map(|earlier| earlier.commit(layout)).transpose()?;
+                Journal { drop_in: systemd::read_drop_in(layout)?, was_running, ..Journal::default() }
+            }
+        };
+        let found = layout.read_text()?;
+        journal.former.entry(SETTINGS_FILE.to_owned()).or_insert_with(|| SecretText::new(found.clone()));
+        for (name, content) in rewrite.replaced() {
+            let former =
+                journal.former.entry(name.clone()).or_insert_with(|| SecretText::new(content.clone()));
+            keep_unused(layout, name, content, former.expose())?;
+        }
+        journal.written.insert(FOUND.to_owned(), SecretText::new(found));
         journal.written.insert(SETTINGS_FILE.to_owned(), SecretText::new(rewrite.text.clone()));
+        journal.is_marked = mark_untried(layout)?;
         replace(layout, FILE, std::str::from_utf8(&secret_json::to_vec(&journal)?)?)?;
         Ok(journal)
     }
 
-    pub(super) fn restore(&self, layout: &Layout) -> anyhow::Result<()> {
-        self.former.iter().try_for_each(|(name, content)| replace(layout, name, content.expose()))?;
+    /// Returns the names of the settings and files that it puts back.
+    pub(super) fn restore(&self, layout: &Layout) -> anyhow::Result<BTreeSet<String>> {
+        // A server may have removed the mark before it failed, and this can be interrupted too.
+        mark_untried(layout)?;
+        let settings = layout.own_settings()?;
+        let mut restored = BTreeSet::new();
+        for (name, former) in &self.former {
+            let present = read_if_present(&layout.config.join(name))?;
+            if present.as_ref().is_some_and(|present| present.as_str() == former.expose()) {
+                continue;
+            }
+            present.map(|present| keep_unused(layout, name, &present, former.expose())).transpose()?;
+            replace(layout, name, former.expose())?;
+            restored.extend((name != SETTINGS_FILE).then(|| name.clone()));
+        }
+        restored.extend(differences(&settings, &layout.own_settings()?));
         if systemd::read_drop_in(layout)? != self.drop_in {
             systemd::install_drop_in(&self.drop_in)?;
+            restored.insert(systemd::DROP_IN.to_owned());
         }
-        Ok(())
+        Ok(restored)
     }
 
     pub(super) fn commit(&self, layout: &Layout) -> anyhow::Result<()> {
-        for (name, content) in
-            self.former.iter().filter(|(_, content)| !holds(&self.written, content.expose()))
-        {
-            keep_previous(layout, name, content.expose())?;
+        for (name, former) in &self.former {
+            let present = read_if_present(&layout.config.join(name))?;
+            if present.is_none_or(|present| present.as_str() != former.expose()) {
+                keep_previous(layout, name, former.expose())?;
+            }
         }
         Journal::remove(layout)
     }
 
     pub(super) fn remove(layout: &Layout) -> anyhow::Result<()> {
-        fs::remove_file(layout.config.join(FILE)).with_context(|| layout.file(FILE))?;
-        Ok(File::open(&layout.config)?.sync_all()?)
+        layout.disk.remove(&layout.config.join(FILE)).with_context(|| layout.file(FILE))?;
+        // The server may have removed it, and it means nothing without a journal.
+        let _ = layout.disk.remove(&untried::path(&state_file(layout)?));
+        Ok(())
     }
 }
 
-fn holds(files: &BTreeMap<String, SecretText>, settings: &str) -> bool {
-    files.get(SETTINGS_FILE).is_some_and(|text| text.expose() == settings)
+/// Returns whether it could. A full or missing data disk must not prevent the change that repairs it.
+fn mark_untried(layout: &Layout) -> anyhow::Result<bool> {
+    let path = untried::path(&state_file(layout)?);
+    Ok(path.exists() || layout.disk.replace(&path, "").is_ok())
+}
+
+fn state_file(layout: &Layout) -> anyhow::Result<PathBuf> {
+    Ok(layout.state_file(&layout.read_settings()?))
 }

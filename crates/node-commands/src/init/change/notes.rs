@@ -48,7 +48,7 @@ fn leftovers(layout: &Layout, before: &Draft, after: &Draft) -> Vec<String> {
         }
         let setting = name.strip_suffix("_FILE");
         let file = if shown(name, value) != *value {
-            layout.file("vault.env.previous")
+            format!("{}, or after later changes in a numbered copy", layout.file("vault.env.previous"))
         } else if TABLE.iter().any(|known| known.is_secret() && Some(known.name) == setting) {
             value.clone()
         } else {

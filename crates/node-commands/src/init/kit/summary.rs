@@ -46,6 +46,14 @@ pub(in crate::init) fn note_name(layout: &Layout, former: &str, node: &Draft) ->
         .context("cannot record that the recovery kit lacks the new name")
 }
 
+/// Whether the newest kit is known to have this node's value of a setting.
+pub(in crate::init) fn has_setting(layout: &Layout, node: &Draft, name: &str) -> bool {
+    let read = |path: &Path| read(layout, node, path);
+    let summary = KitSettings::from_env(variables(layout, node.settings.clone()), read).summary(read);
+    let kit = KitRecord::read(&layout.state_file(&node.settings)).ok().flatten();
+    kit.is_some_and(|kit| !kit.differences(&summary).iter().any(|other| other == name))
+}
+
 /// Says what the newest kit lacks of these settings, and how to renew it.
 pub(in crate::init) fn after_change(layout: &Layout, node: &Draft) -> anyhow::Result<Option<String>> {
     let read = |path: &Path| read(layout, node, path);
