@@ -21,6 +21,9 @@ pub enum AdminError {
     NoEngine { kind: &'static str, mount: String },
     #[error("{item} does not exist")]
     NotFound { item: String },
+    /// Only a machine or an entity has the name.
+    #[error("user {name} does not exist; {advice}")]
+    NoSuchPerson { name: String, advice: String },
     #[error("{item} already exists")]
     Exists { item: String },
     #[error("cannot check whether {item} exists, so nothing was changed; the token needs read on {path}")]
@@ -65,7 +68,10 @@ impl AdminError {
     pub fn is_not_found(&self) -> bool {
         matches!(
             self,
-            AdminError::NotFound { .. } | AdminError::NoAuthMethod { .. } | AdminError::NoEngine { .. }
+            AdminError::NotFound { .. }
+                | AdminError::NoSuchPerson { .. }
+                | AdminError::NoAuthMethod { .. }
+                | AdminError::NoEngine { .. }
         )
     }
 

@@ -11,7 +11,7 @@ use crate::listing::{strings, text};
 use crate::request::unreadable;
 use crate::resource::Kind;
 use crate::revision::Revision;
-use crate::{Admin, AdminError, Body, Fields, ListChange, Login, Member, Resource, Result};
+use crate::{Admin, AdminError, Body, Fields, ListChange, Login, Member, NamedEntity, Resource, Result};
 
 const FOLDER: &str = "identity/group/name";
 const ALL_GROUPS: &str = "sys/internal/ui/groups";
@@ -61,6 +61,22 @@ pub struct GroupChange {
     pub add_members: Vec<String>,
     pub remove_members: Vec<String>,
     pub external: ExternalGroup,
+}
+
+/// Whom the names in a [`GroupChange`] meant.
+#[derive(Debug, Default)]
+pub struct MemberChanges {
+    pub added: Vec<NamedEntity>,
+    /// Those who were to be added, and were members already.
+    pub unchanged: Vec<NamedEntity>,
+    pub removed: Vec<NamedEntity>,
+}
+
+impl MemberChanges {
+    fn by_id(&self) -> ListChange {
+        let add = self.added.iter().chain(&self.unchanged).map(|entity| entity.id.clone()).collect();
+        ListChange { set: None, add, remove: self.removed.iter().map(|entity| entity.id.clone()).collect() }
+    }
 }
 
 impl ExternalGroup {
@@ -140,9 +156,11 @@ impl Admin {
         })
     }
 
-    pub async fn create_group(&self, group: &Resource, change: &GroupChange) -> Result<()> {
+    pub async fn create_group(&self, group: &Resource, change: &GroupChange) -> Result<MemberChanges> {
         let alias = self.group_alias(group, &change.external, None).await?;
-        let members = self.ensure_entities(change.member_method.as_deref(), &change.add_members).await?;
+        let added = self.ensure_entities(change.member_method.as_deref(), &change.add_members).await?;
+        let changes = MemberChanges { added, ..MemberChanges::default() };
+        let members = changes.by_id().add;
         let body = Body::default()
             .with("type", if alias.is_some() { "external" } else { "internal" })
             .with_optional("policies", change.policies.apply(Vec::new(), group, "policy")?)
@@ -158,18 +176,18 @@ impl Admin {
             return Err(self.roll_back(&group.to_string(), &group.path(), error).await);
         }
         self.warn_of_missing_policies(&change.policies).await;
-        Ok(())
+        Ok(changes)
     }
 
-    /// Returns the entity IDs of the members that it removed.
-    pub async fn edit_group(&self, group: &Resource, change: &GroupChange) -> Result<Vec<String>> {
+    pub async fn edit_group(&self, group: &Resource, change: &GroupChange) -> Result<MemberChanges> {
         if group.kind == Kind::GroupMapping {
-            return self.edit_group_mapping(group, change).await.map(|()| Vec::new());
+            return self.edit_group_mapping(group, change).await.map(|()| MemberChanges::default());
         }
         let before = self.fields(group).await?;
         check_change(group, &before, change)?;
         let alias = self.group_alias(group, &change.external, sso(&before)).await?;
-        let members = self.member_change(group, &before, change).await?;
+        let changes = self.member_changes(group, &before, change).await?;
+        let members = changes.by_id();
         // The write replaces whole lists, and resolving the names took time.
         let revision = self.revision(&group.path()).await?;
         let current = self.fields(group).await?;
@@ -203,23 +221,22 @@ impl Admin {
             written?;
         }
         self.warn_of_missing_policies(&change.policies).await;
-        Ok(members.remove)
+        Ok(changes)
     }
 
-    /// Translates the change of members to entity IDs.
-    async fn member_change(
+    async fn member_changes(
         &self,
         group: &Resource,
         current: &Fields,
         change: &GroupChange,
-    ) -> Result<ListChange> {
+    ) -> Result<MemberChanges> {
         let members = strings(current, MEMBERS);
         let method = change.member_method.as_deref();
-        let mut remove = Vec::new();
+        let mut removed = Vec::new();
         for name in &change.remove_members {
             let found = self.find_member(method, name, &members).await?;
             // An external group does not list the memberships that have lapsed, so the server decides.
-            remove.push(found.filter(|id| is_external(current) || members.contains(id)).ok_or_else(
+            removed.push(found.filter(|it| is_external(current) || members.contains(&it.id)).ok_or_else(
                 || AdminError::NoSuchEntry {
                     item: group.to_string(),
                     entry: method.map_or_else(
@@ -229,7 +246,9 @@ impl Admin {
                 },
             )?);
         }
-        Ok(ListChange { set: None, add: self.ensure_entities(method, &change.add_members).await?, remove })
+        let named = self.ensure_entities(method, &change.add_members).await?;
+        let (unchanged, added) = named.into_iter().partition(|entity| members.contains(&entity.id));
+        Ok(MemberChanges { added, unchanged, removed })
     }
 
     /// Returns the alias to write, or `None` if it stays as it is.

@@ -11,7 +11,9 @@ use crate::error::invalid;
 use crate::listing::{strings, text};
 use crate::mfa::{ENFORCEMENTS, METHODS};
 use crate::revision::Revision;
-use crate::{Admin, AdminError, AuthMethod, Body, Fields, GroupChange, Resource, Result, TokenChange};
+use crate::{
+    Admin, AdminError, AuthMethod, Body, Fields, GroupChange, Person, Resource, Result, TokenChange,
+};
 
 /// The name of the group of all invited users, and of the enforcement that requires their second factor.
 const INVITED: &str = "invited-users";
@@ -68,7 +70,7 @@ impl Admin {
     pub async fn reset_login(&self, method: &str, name: &str, secret: &str) -> Result<()> {
         let user = Resource::user(method, name)?;
         self.set_password(&user, &SecretText::new(Ticket::text(method, user.name(), secret))).await?;
-        match self.reset_factors((method, user.name())).await {
+        match self.reset_factors(&Person::at(method, user.name())).await {
             Err(AdminError::NotFound { .. }) => Ok(()),
             result => result,
         }
@@ -142,7 +144,7 @@ impl Admin {
         };
         match self.create_group(&group, &change).await {
             Err(AdminError::Exists { .. }) => drop(self.edit_group(&group, &change).await?),
-            result => result?,
+            result => drop(result?),
         }
         match self.require_mfa(INVITED, (&[], &[INVITED.to_owned()]), new.mfa_method).await {
             Err(AdminError::Exists { .. }) => {}

@@ -21,6 +21,7 @@ mod members;
 mod mfa;
 mod mounts;
 mod paths;
+mod people;
 mod pki;
 mod policies;
 mod relink;
@@ -44,13 +45,14 @@ pub use database::{
     contains_password,
 };
 pub use error::AdminError;
-pub use groups::{ExternalGroup, Group, GroupChange, GroupSummary};
+pub use groups::{ExternalGroup, Group, GroupChange, GroupSummary, MemberChanges};
 pub use invitations::NewInvitation;
 pub use leases::{Account, AwsKeys, Lease, Revoked};
 pub use listing::{Listing, Record};
 pub use members::{Login, Member, UserIdentity};
 pub use mounts::{DisabledMount, Mount, MountSettings, MountType};
 pub use paths::BodyKind;
+pub use people::{NamedEntity, Person};
 pub use pki::PkiSetup;
 pub use pki::plan::{Issuer, Replacement, ReplacementPlan, Successor};
 pub use relink::Relinked;

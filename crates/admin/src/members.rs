@@ -1,4 +1,4 @@
-//! Translates between the names with which people log in and the entity IDs that groups store.
+//! Describes the entities that groups store by the names with which their people log in.
 
 use std::collections::BTreeMap;
 
@@ -6,12 +6,12 @@ use hyperion_vault_api::client::PathVerb;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::error::{not_found, unless_denied};
+use crate::error::unless_denied;
 use crate::listing::{concurrently, strings, text};
 use crate::request::data;
-use crate::{Admin, AdminError, AuthMethod, Body, Fields, Listing, Resource, Result, USERPASS};
+use crate::{Admin, AuthMethod, Body, Fields, Listing, Result};
 
-const LOOKUP: &str = "identity/lookup/entity";
+pub(crate) const LOOKUP: &str = "identity/lookup/entity";
 const ENTITIES: &str = "identity/entity/id";
 const ALIASES: &str = "identity/entity-alias/id";
 /// The members of a smaller group are read one by one.
@@ -90,85 +90,6 @@ impl Admin {
         self.post(LOOKUP, &alias.with("alias_mount_accessor", method.accessor.as_str())).await
     }
 
-    /// Returns the entity IDs of the people who log in with `names`, and creates the entities that a first login would.
-    pub(crate) async fn ensure_entities(
-        &self,
-        method: Option<&str>,
-        names: &[String],
-    ) -> Result<Vec<String>> {
-        let mut logins = Vec::new();
-        for name in names {
-            let Login { path, name } = self.find_login(method, USERPASS, name).await?;
-            let method = self.auth_method(&path).await?;
-            if method.has_users() {
-                self.reject_missing(&Resource::user(&method.path, &name)?).await?;
-            }
-            logins.push((method, name));
-        }
-        let mut ids = Vec::new();
-        for (method, name) in &logins {
-            ids.push(match self.entity_of(method, name).await? {
-                Some(entity) => text(&entity, "id").to_owned(),
-                None => self.create_entity(method, name).await?,
-            });
-        }
-        Ok(ids)
-    }
-
-    /// Asks the server whom a name or address means at `method`, or without one at `default` and then anywhere. A name that
-    /// the server does not know is taken literally, because its first login may be yet to come.
-    pub async fn find_login(&self, method: Option<&str>, default: &str, name: &str) -> Result<Login> {
-        let path = method.unwrap_or(default).trim_matches('/');
-        let literal = Login { path: path.to_owned(), name: name.to_owned() };
-        // Someone else may have chosen this as their full name at the provider.
-        if method.is_some() && !name.contains('@') {
-            return Ok(literal);
-        }
-        let full = format!("{path}/{name}");
-        for who in [full.as_str()].into_iter().chain(method.is_none().then_some(name)) {
-            // An older server ignores `person`, and finds nobody with this ID.
-            let body = Body::default().with("person", who).with("id", "none");
-            if let Some(found) = unless_denied(self.post::<Login>(LOOKUP, &body).await)?.flatten() {
-                return Ok(found);
-            }
-        }
-        Ok(literal)
-    }
-
-    async fn create_entity(&self, method: &AuthMethod, name: &str) -> Result<String> {
-        let alias = Body::default().with("name", alias_name(method, name));
-        let alias = alias.with("mount_accessor", method.accessor.as_str());
-        let alias = alias.with_optional("as_login", method.has_directory().then_some(true));
-        if let Some(created) = self.post::<Fields>("identity/entity-alias", &alias).await? {
-            return Ok(text(&created, "canonical_id").to_owned());
-        }
-        // A login has just created the alias.
-        let entity = self.entity_of(method, name).await?.ok_or_else(|| not_found(format!("user {name}")))?;
-        Ok(text(&entity, "id").to_owned())
-    }
-
-    /// Finds an entity by its name at `method`. One without a login is found by its own name, or by an ID in `members`.
-    pub(crate) async fn find_member(
-        &self,
-        method: Option<&str>,
-        name: &str,
-        members: &[String],
-    ) -> Result<Option<String>> {
-        if members.iter().any(|member| member == name) {
-            return Ok(Some(name.to_owned()));
-        }
-        let login = self.find_login(method, USERPASS, name).await?;
-        let by_login = match self.auth_method(&login.path).await {
-            Err(AdminError::NotFound { .. }) => None,
-            method => self.entity_of(&method?, &login.name).await?,
-        };
-        let entity = match by_login {
-            Some(entity) => Some(entity),
-            None => self.post(LOOKUP, &Body::default().with("name", name)).await?,
-        };
-        Ok(entity.map(|entity| text(&entity, "id").to_owned()))
-    }
-
     pub(crate) async fn members(&self, ids: Vec<String>) -> Result<Vec<Member>> {
         let (entities, aliases) = &self.entities_and_aliases(ids.len()).await?;
         let read = |id: String| async move {
@@ -245,7 +166,7 @@ fn member(entity_id: String, entity: Option<Option<Fields>>) -> Member {
 }
 
 /// A userpass login converts the username to lower case, also outside ASCII.
-fn alias_name(method: &AuthMethod, name: &str) -> String {
+pub(crate) fn alias_name(method: &AuthMethod, name: &str) -> String {
     if method.has_users() { name.to_lowercase() } else { name.to_owned() }
 }
 

@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::error::{invalid, not_found};
 use crate::listing::{strings, text};
 use crate::request::unreadable;
-use crate::{Admin, AdminError, Body, Fields, Resource, Result};
+use crate::{Admin, AdminError, Body, Fields, Person, Resource, Result};
 
 pub(crate) const METHODS: &str = "identity/mfa/method/totp";
 pub(crate) const ENFORCEMENTS: &str = "identity/mfa/login-enforcement";
@@ -81,24 +81,27 @@ impl Admin {
         self.delete(&path).await.map(drop)
     }
 
+    /// Also returns the person's full name.
     pub async fn enroll(
         &self,
         (auth_path, name): (Option<&str>, &str),
         method: Option<&str>,
-    ) -> Result<MfaEnrollment> {
+    ) -> Result<(String, MfaEnrollment)> {
         let body = Body::default().with("method_id", self.mfa_method(method).await?);
-        let body =
-            body.with_optional("entity_id", self.ensure_entities(auth_path, &[name.to_owned()]).await?.pop());
-        let enrollment = self.post(&format!("{METHODS}/admin-generate"), &body).await?;
-        enrollment.ok_or_else(|| AdminError::Exists { item: format!("a second factor of {name}") })
+        let entity = self.ensure_entities(auth_path, &[name.to_owned()]).await?.pop();
+        let entity = entity.ok_or_else(|| not_found(format!("user {name}")))?;
+        let enrollment =
+            self.post(&format!("{METHODS}/admin-generate"), &body.with("entity_id", entity.id)).await?;
+        let exists = || AdminError::Exists { item: format!("a second factor of {name}") };
+        Ok((entity.full_name, enrollment.ok_or_else(exists)?))
     }
 
     /// Removes all of a person's second factors.
-    pub async fn reset_factors(&self, (auth_path, name): (&str, &str)) -> Result<()> {
-        let entity = self.entity_of(&self.auth_method(auth_path).await?, name).await?.unwrap_or_default();
+    pub async fn reset_factors(&self, person: &Person) -> Result<()> {
+        let entity = self.entity_of_person(person).await?.unwrap_or_default();
         let methods = enrolled_methods(&entity);
         if methods.is_empty() {
-            return Err(not_found(format!("a second factor of {name}")));
+            return Err(not_found(format!("a second factor of {}", person.short_name())));
         }
         for method in methods {
             let body = Body::default().with("entity_id", text(&entity, "id")).with("method_id", method);

@@ -4,7 +4,8 @@ use serde_json::Value;
 
 use crate::error::not_found;
 use crate::listing::text;
-use crate::{Admin, Body, Fields, Result};
+use crate::people::Target;
+use crate::{Admin, Body, Fields, Login, Person, Result};
 
 const ALIASES: &str = "identity/entity-alias/id";
 
@@ -22,8 +23,11 @@ pub struct Relinked {
 
 impl Admin {
     /// `username` is the account's name in the directory, if it differs.
-    pub async fn relink(&self, (auth_path, name): (&str, &str), username: Option<&str>) -> Result<()> {
-        let method = self.auth_method(auth_path).await?;
+    pub async fn relink(&self, person: &Person, username: Option<&str>) -> Result<()> {
+        let Target::Login(Login { path, name }) = &person.target else {
+            return Err(not_found(format!("person {}", person.full_name)));
+        };
+        let method = self.auth_method(path).await?;
         let entity = match self.look_up_alias(&method, name, false).await? {
             Some(stored) => stored,
             None => self.entity_of(&method, name).await?.unwrap_or_default(),

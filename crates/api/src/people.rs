@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 
 /// Response header, sent once for each effect of a change that its caller may not expect. The text is percent-encoded.
 pub const NOTICE_HEADER: &str = "x-vault-notice";
+/// Response header with the full name of a person whom a request has changed, once for each. It is percent-encoded.
+pub const PERSON_HEADER: &str = "x-vault-person";
 
 /// `POST /v1/admin/people/link`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]

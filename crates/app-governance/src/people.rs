@@ -15,7 +15,6 @@ mod in_project;
 mod known_secrets;
 mod lineage;
 mod lookalikes;
-mod newcomers;
 mod projects;
 mod route_items;
 mod settings;
@@ -46,7 +45,7 @@ pub use uses::{SecretReader, Usable, UseQuery, UseState, UsedItem, Uses};
 use crate::projects::Projects;
 use crate::record::AccessRecord;
 use crate::review::routes::{Names, Records};
-use crate::review::{AccessReview, Subject, only};
+use crate::review::{AccessReview, Scope, Sought, Subject, only};
 
 pub struct People {
     pub replica: Arc<Replica>,
@@ -82,6 +81,35 @@ impl People {
     pub async fn find(&self, caller: &Principal, name: &str) -> Result<Subject, AppError> {
         caller.authorize_admin()?;
         only(self.named(caller, name).await?, name)?.ok_or(AppError::NotFound("no such person"))
+    }
+
+    /// Returns everyone who has this name, which may start with the path of an auth method. Needs the review permission.
+    ///
+    /// # Errors
+    /// [`AppError::NotFound`] if there is nobody, or the error of a directory that could know them.
+    pub async fn named(&self, caller: &Principal, name: &str) -> Result<Vec<Subject>, AppError> {
+        caller.authorize_review()?;
+        self.find_all(name).await
+    }
+
+    /// Like [`People::find`], with the meaning that a name has in every change of a group's members.
+    pub async fn find_member(&self, caller: &Principal, name: &str) -> Result<Subject, AppError> {
+        caller.authorize_admin()?;
+        match self.review.person_named(name, Sought::Member).await {
+            // A full name may be that of a first sign-on that is yet to come.
+            Err(AppError::NotFound(_)) if name.contains('/') => self.find(caller, name).await,
+            found => found,
+        }
+    }
+
+    async fn find_all(&self, name: &str) -> Result<Vec<Subject>, AppError> {
+        match self.review.people_named(name, Sought::CurrentOrFormer).await {
+            Err(missing @ AppError::NotFound(_)) => {
+                let listed = self.review.blocking(|review| review.load(Scope::People)).await?;
+                Ok(vec![self.future_sign_on(&listed, name)?.ok_or(missing)?])
+            }
+            found => found,
+        }
     }
 
     /// Refuses or accepts a person's logins and tokens, at every auth method of their entity. Returns that entity,

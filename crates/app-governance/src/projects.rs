@@ -51,7 +51,7 @@ pub use model::{
     Change, ChangeReport, EnvironmentOfSecret, EnvironmentSummary, LayerSummary, LayersChange, Mode,
     NewEnvironment, OwnerSummary, OwnersChange, ProjectSummary, PutProject, SettingsChange,
 };
-pub use owners::OwnerNames;
+pub use owners::{FoundOwners, NamedOwner, OwnerNames};
 pub use previews::{ListedPreview, PreviewAction, PreviewChange, PreviewExpiry};
 pub use role_access::RoleAccess;
 

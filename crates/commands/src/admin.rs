@@ -98,6 +98,11 @@ fn warn(text: &str) {
     report_error(&format!("warning: {}", printable(text)));
 }
 
+/// Says whom a command has changed. Standard output keeps the name as it was given, because scripts read it.
+pub(crate) fn report_person(full_name: &str) {
+    report_error(&format!("full name: {}", printable(full_name)));
+}
+
 /// Prints a line that may contain names chosen by users.
 fn say(text: &str) -> anyhow::Result<()> {
     line(&printable(text))

@@ -5,7 +5,12 @@ pub(crate) mod list;
 mod response;
 
 use hyperion_vault_app::access::identity::{IdentityDetails, IdentityInput};
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::replica::request;
+use hyperion_vault_app_governance::review::NamedLogin;
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
+use hyperion_vault_core::policy::Permit;
 use hyperion_vault_core::policy::call::{
     DeleteEntities, DeleteIdentity, IdentityPath, LookUpIdentity, MergeEntities, ReadIdentity, Selector,
     WriteIdentity,
@@ -19,7 +24,7 @@ use crate::error::invalid;
 use crate::fields::Fields;
 use crate::reply::{HandlerResult, Reply};
 use crate::route_match::RouteMatch;
-use crate::{VaultApi, mfa, unknown_fields};
+use crate::{VaultApi, auth, mfa, unknown_fields};
 use response::AuthMounts;
 
 /// Reads the name of an alias as a username, and asks the directory whose it is.
@@ -38,9 +43,7 @@ pub(crate) async fn look_up(api: &VaultApi, matched: &RouteMatch, call: &mut Cal
     let permit = caller.permit(LookUpIdentity(kind))?;
     let fields = Fields::parse(&body)?;
     if let Some(who) = text(&fields, PERSON)?.filter(|_| kind == IdentityKind::Entity) {
-        let found = Box::pin(api.logins.login_named(&permit, &who)).await?;
-        let login = found.map(|(path, name)| serde_json::json!({"path": path.as_str(), "name": name}));
-        return Ok(login.map_or(Reply::no_content(), |login| Reply::json(&login)));
+        return person_reply(Box::pin(api.access_review.login_named(&permit, &who)).await);
     }
     let [id, name, alias_id, alias_name, mount] =
         ["id", "name", "alias_id", "alias_name", "alias_mount_accessor"].map(|field| text(&fields, field));
@@ -69,6 +72,20 @@ pub(crate) async fn look_up(api: &VaultApi, matched: &RouteMatch, call: &mut Cal
     Ok(found.map_or(Ok(Reply::no_content()), |found| details_reply(api, &found))?.with_warnings(warning))
 }
 
+/// A name that means nobody is no error, because a client then tries it as the name of an entity.
+fn person_reply(found: Result<NamedLogin, AppError>) -> HandlerResult {
+    let NamedLogin { full_name, login, entity } = match found {
+        Err(AppError::NotFound(_)) => return Ok(Reply::no_content()),
+        Err(AppError::Rejected(ErrorCode::NotFound, advice)) => {
+            return Ok(Reply::no_content().with_warnings([advice]));
+        }
+        found => found?,
+    };
+    let (path, name) = login.map(|(path, name)| (path.to_string(), name)).unzip();
+    let entity_id = entity.map(|id| id.to_string());
+    Ok(Reply::json(&json!({"entity_id": entity_id, "full_name": full_name, "name": name, "path": path})))
+}
+
 pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
     let (caller, body) = matched.body(call).await?;
     let permit = caller.permit(WriteIdentity(identity_path(matched, call)))?;
@@ -76,8 +93,9 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
     let fields = Fields::parse(&body)?;
     let input = input(kind, &fields)?;
     let mut warnings = unknown_fields::check(&fields, &[])?;
-    if fields.is_null("disabled") {
-        let kept = json!({"disabled": api.identities.is_write_to_disabled(&permit, &input)?});
+    let before = if fields.has_nulls() { api.identities.addressed(&permit, &input)? } else { None };
+    if let Some(before) = &before {
+        let kept = json!({"disabled": before.identity.is_disabled});
         warnings.extend(nulls::warnings_among(&fields, &kept));
     }
     if warnings.is_empty() && api.identities.exists(&permit, &input)? {
@@ -87,6 +105,13 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
         call.audit.set_name(name);
     }
     let written = api.identities.write(&permit, &input, &mut call.audit).await?;
+    if let Some(before) = &before {
+        warn_of_emptied_lists(api, &permit, &fields, before)?;
+        // Terraform takes an empty response from the other path to mean that the name is in use.
+        if !call.parameter.is_empty() {
+            warnings.extend(auth::notices_for_body(call));
+        }
+    }
     if let Ok(admin) = permit.caller().authorize_admin()
         && (input.roles.is_some() || input.member_entities.is_some())
     {
@@ -100,6 +125,20 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
         IdentityKind::Group => Reply::json(&json!({"id": id, "name": name})),
     };
     Ok(reply.with_warnings(warnings))
+}
+
+fn warn_of_emptied_lists(
+    api: &VaultApi,
+    permit: &Permit<WriteIdentity>,
+    fields: &Fields<'_>,
+    before: &IdentityDetails,
+) -> Result<(), RequestError> {
+    let Some(after) = api.identities.read_again(permit, before)? else { return Ok(()) };
+    let mounts = AuthMounts::load(api)?;
+    let [before, after] = [before, &after].map(|one| json!(response::details(one, &mounts)).to_string());
+    let records = [before.as_bytes(), after.as_bytes()];
+    nulls::removal_warnings(fields, records, permit.can_read()).into_iter().for_each(request::notify);
+    Ok(())
 }
 
 fn input(kind: IdentityKind, fields: &Fields<'_>) -> Result<IdentityInput, RequestError> {

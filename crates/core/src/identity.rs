@@ -16,7 +16,7 @@ use minicbor::{Decode, Encode};
 
 pub use account::{AccountId, DirectoryAccount, DirectoryId};
 pub use id::IdentityId;
-pub use known::{Ambiguous, Fit, Naming};
+pub use known::{Ambiguous, ENTITY_PREFIX, Fit, Naming};
 pub use reported::{CONFIRMED_GROUPS_SINCE, UNCONFIRMED_MAX};
 pub use temporary::{TEMPORARY_SINCE, TemporaryGrant, TooManyGrants};
 

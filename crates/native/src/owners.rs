@@ -53,9 +53,9 @@ pub(crate) async fn set_access(owners: &Owners, call: &mut Call) -> HandlerResul
     let SetAccessRequest { kind, name, access } = call.json().await?;
     let permit = permit(owners, call)?;
     let grantee = Grantee::parse(&kind, &name)?;
-    owners.set_access(&permit, &grantee, &access, &mut call.audit).await?;
+    let full_name = owners.set_access(&permit, &grantee, &access, &mut call.audit).await?;
     owners.announce_kept(&permit, &grantee, &access).await;
-    Ok(respond::no_content())
+    Ok(crate::people::changed((kind == "person").then_some(full_name.as_str())))
 }
 
 pub(crate) async fn add_login(owners: &Owners, call: &mut Call) -> HandlerResult {

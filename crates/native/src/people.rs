@@ -2,11 +2,13 @@
 
 mod sign_off;
 
-use axum::http::StatusCode;
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::Response;
 use hyperion_vault_api::access::{ChangePasswordRequest, KnownSecretInfo, OffboardingReport, PersonRequest};
 use hyperion_vault_api::offboarding::{
     CleanUpReport, CleanUpRequest, CleanUpStep, ExposedItem, ExposureReport, Offboarding, SeenInProject,
 };
+use hyperion_vault_api::people::PERSON_HEADER;
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::access::logins::Logins;
@@ -18,6 +20,7 @@ use hyperion_vault_app_governance::people::{
 use hyperion_vault_app_governance::review::{AccessReview, Scope, Subject, SubjectKind};
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_pipeline::{Call, RequestError, respond};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use zeroize::Zeroizing;
 
 pub(crate) use self::sign_off::{acknowledge_gaps, confirm, list_gaps};
@@ -33,13 +36,25 @@ pub(crate) async fn list(review: &AccessReview, call: &mut Call) -> HandlerResul
 pub(crate) async fn disable(people: &People, call: &mut Call) -> HandlerResult {
     let (caller, person) = requested(people, call).await?;
     people.set_disabled(&caller, &person, true, &mut call.audit).await?;
-    Ok(respond::no_content())
+    Ok(changed([person.label()]))
 }
 
 pub(crate) async fn enable(people: &People, call: &mut Call) -> HandlerResult {
     let (caller, person) = requested(people, call).await?;
     people.enable(&caller, &person, &mut call.audit).await?;
-    Ok(respond::no_content())
+    Ok(changed([person.label()]))
+}
+
+/// A response without content, which has the full names of the people whom the request has changed.
+pub(crate) fn changed<'a>(full_names: impl IntoIterator<Item = &'a str>) -> Response {
+    const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+    let mut response = respond::no_content();
+    for name in full_names {
+        if let Ok(value) = HeaderValue::try_from(utf8_percent_encode(name, ESCAPED).to_string()) {
+            response.headers_mut().append(PERSON_HEADER, value);
+        }
+    }
+    response
 }
 
 pub(crate) async fn seen(owners: &Owners, people: &People, call: &mut Call) -> HandlerResult {

@@ -2,9 +2,10 @@
 
 use hyperion_vault_api::people::LinkRequest;
 use hyperion_vault_app_governance::people::People;
-use hyperion_vault_pipeline::{Call, respond};
+use hyperion_vault_pipeline::Call;
 
 use crate::HandlerResult;
+use crate::people::changed;
 
 pub(crate) async fn link(people: &People, call: &mut Call) -> HandlerResult {
     let (_, LinkRequest { name, other, different, .. }) = call.admin_with().await?;
@@ -17,5 +18,5 @@ pub(crate) async fn link(people: &People, call: &mut Call) -> HandlerResult {
     } else {
         people.link(&caller, (&person, &other), &mut call.audit).await?;
     }
-    Ok(respond::no_content())
+    Ok(changed([person.label(), other.label()]))
 }

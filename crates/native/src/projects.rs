@@ -87,6 +87,7 @@ pub(crate) async fn set_owners(projects: &Projects, call: &mut Call) -> HandlerR
         add: with_kinds(request.add_people, request.add_groups),
         remove: with_kinds(request.remove_people, request.remove_groups),
         owners_may_invite: request.owners_may_invite,
+        ..OwnersChange::default()
     };
     apply(projects, &permit, Change::Owners(change), request.dry_run, call).await
 }

@@ -7,7 +7,7 @@ use reqwest::{Method, Response};
 
 use super::{ApiRequest, Client, ClientError, Path, read_json, write};
 use crate::offboarding::{AcknowledgeRequest, ConfirmReport, ConfirmRequest, GapList};
-use crate::people::{LinkRequest, NOTICE_HEADER};
+use crate::people::{LinkRequest, NOTICE_HEADER, PERSON_HEADER};
 use crate::temporary::TEMPORARY_HEADER;
 
 pub(super) type NoticeHandler = Arc<dyn Fn(&str) + Send + Sync>;
@@ -45,6 +45,13 @@ impl Client {
         Client { on_notice: Some(Arc::new(handler)), ..self }
     }
 
+    /// Calls `handler` with the full name of each person whom a request has disabled, enabled, linked or given access to
+    /// a project. An older server sends none. The name may contain control characters.
+    #[must_use]
+    pub fn on_person(self, handler: impl Fn(&str) + Send + Sync + 'static) -> Client {
+        Client { on_person: Some(Arc::new(handler)), ..self }
+    }
+
     /// Calls `handler` before returning a value that only temporary access let the token read, and that should therefore
     /// not be stored.
     #[must_use]
@@ -58,9 +65,11 @@ impl Client {
         {
             handler();
         }
-        let Some(handler) = &self.on_notice else { return };
-        for notice in response.headers().get_all(NOTICE_HEADER) {
-            handler(&percent_decode(notice.as_bytes()).decode_utf8_lossy());
+        for (header, handler) in [(PERSON_HEADER, &self.on_person), (NOTICE_HEADER, &self.on_notice)] {
+            let Some(handler) = handler else { continue };
+            for text in response.headers().get_all(header) {
+                handler(&percent_decode(text.as_bytes()).decode_utf8_lossy());
+            }
         }
     }
 }

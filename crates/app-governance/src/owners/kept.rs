@@ -128,7 +128,7 @@ impl Owners {
             Err(missing @ AppError::NotFound(_))
                 if grantee.kind == SubjectKind::Person && !matches!(viewer, Viewer::Owner(_)) =>
             {
-                self.review.unlisted_entity(&grantee.name)?.ok_or(missing)
+                Box::pin(self.review.unlisted_entity(&grantee.name)).await?.ok_or(missing)
             }
             found => found,
         }

@@ -102,14 +102,14 @@ impl Owners {
     }
 
     /// Sets the lasting level of a person or group in each of the named environments. That replaces the temporary grants
-    /// that it includes, and `none` ends them all.
+    /// that it includes, and `none` ends them all. Returns their full name.
     pub async fn set_access(
         &self,
         permit: &ProjectPermit,
         grantee: &Grantee,
         access: &BTreeMap<String, String>,
         audit: &mut AuditContext,
-    ) -> Result<(), AppError> {
+    ) -> Result<String, AppError> {
         audit.set_supplied(audited_levels(permit, access)?);
         let subject = Box::pin(self.review.grantee(permit, grantee.kind, &grantee.name)).await?;
         audit.set_name(&format!("{}:{}", subject.kind.as_str(), subject.name));
@@ -133,7 +133,7 @@ impl Owners {
         };
         let (change, has_tokens) = self.replica.change_all(plan, audit).await?;
         announce(&subject, &change, has_tokens);
-        Ok(())
+        Ok(subject.label().to_owned())
     }
 
     fn role_change(

@@ -244,7 +244,7 @@ impl Owners {
                 let id = self.projects.record(&self.replica.view(), permit)?.id;
                 let has_grant =
                     |record: &Identity| record.temporary_grants().iter().any(|grant| grant.project == id);
-                let found = self.review.unlisted_entity(&grantee.name)?;
+                let found = Box::pin(self.review.unlisted_entity(&grantee.name)).await?;
                 found.filter(|found| found.record().is_some_and(has_grant)).ok_or(missing)
             }
             found => found,

@@ -36,7 +36,7 @@ impl Projects {
             other => other,
         })?;
         if let Change::Owners(owners) = &mut change {
-            Box::pin(self.ask_directories(permit, owners)).await?;
+            Box::pin(self.find_owners(permit, owners)).await?;
         }
         for _ in 0..TRIES_MAX {
             match Box::pin(self.attempt(permit, &change, mode, audit)).await {

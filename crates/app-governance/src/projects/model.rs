@@ -131,6 +131,8 @@ pub struct OwnersChange {
     pub add: Vec<(IdentityKind, String)>,
     pub remove: Vec<(IdentityKind, String)>,
     pub owners_may_invite: Option<bool>,
+    /// Whom the names mean. The use case fills this in.
+    pub found: super::FoundOwners,
 }
 
 /// Without an `environment`, a change applies to the whole project, and needs an admin.

@@ -1,30 +1,50 @@
 //! Sets a project's owners. They are stored by ID, so a later person or group of the same name owns nothing.
 
 use futures::future::BoxFuture;
-use hyperion_vault_app::access::identity::{Assignee, Candidate, IdentityReader, Revised, RightsReader};
+use hyperion_vault_app::access::identity::{Assignee, IdentityReader, Revised, RightsReader};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::auth::{AuthName, SettingKind};
-use hyperion_vault_core::identity::{Identity, IdentityKind};
+use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind};
 use hyperion_vault_core::policy::{AdminPermit, ProjectPermit};
 use hyperion_vault_core::project::{PROJECT_OWNERS_MAX, Project};
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 
-use super::holders::{display_name, logins_of};
+use super::holders::logins_of;
 use super::plan::Planner;
 use super::{OwnersChange, Projects};
 
 /// What projects need from access reviews, which are a layer above them.
 pub trait OwnerNames: Send + Sync {
-    /// Replaces the names of a directory's people with their IDs, because a stored name may have changed hands.
-    fn replace_with_ids<'a>(
+    /// Returns the person or group that `name` means.
+    fn find_owner<'a>(
         &'a self,
-        permit: AdminPermit,
-        change: &'a mut OwnersChange,
-    ) -> BoxFuture<'a, Result<(), AppError>>;
+        permit: &'a AdminPermit,
+        kind: IdentityKind,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<NamedOwner, AppError>>;
+}
+
+#[derive(Debug)]
+pub struct NamedOwner {
+    pub(crate) kind: IdentityKind,
+    /// `None` for a group mapping, and for a user who has never logged in.
+    pub(crate) id: Option<IdentityId>,
+    /// The path of the auth method that knows them as `alias`.
+    pub(crate) mount: Option<AuthName>,
+    pub(crate) alias: String,
+    pub(crate) full_name: String,
+    /// The name in the request.
+    pub(crate) given: String,
+}
+
+#[derive(Debug, Default)]
+pub struct FoundOwners {
+    add: Vec<NamedOwner>,
+    remove: Vec<NamedOwner>,
 }
 
 impl Projects {
-    pub(super) async fn ask_directories(
+    pub(super) async fn find_owners(
         &self,
         permit: &ProjectPermit,
         change: &mut OwnersChange,
@@ -33,7 +53,15 @@ impl Projects {
         if change.add.len().max(change.remove.len()) > PROJECT_OWNERS_MAX {
             return Err(too_many());
         }
-        self.owner_names.replace_with_ids(admin, change).await
+        // A missing project is reported before a missing person.
+        self.record(&self.replica.view(), permit)?;
+        for (kind, name) in &change.remove {
+            change.found.remove.push(self.owner_names.find_owner(&admin, *kind, name).await?);
+        }
+        for (kind, name) in &change.add {
+            change.found.add.push(self.owner_names.find_owner(&admin, *kind, name).await?);
+        }
+        Ok(())
     }
 }
 
@@ -51,19 +79,19 @@ impl Planner<'_, '_> {
         // This drops deleted owners, and follows merged ones.
         project.owners =
             self.projects.owners(self.view, &project)?.iter().map(|it| (it.kind, it.id)).collect();
-        for (kind, name) in &change.remove {
-            let owner = self.find_owner(*kind, name)?.new;
-            let name = self.readable_name(&owner, name)?;
-            if project.owners.remove(&(*kind, owner.id)) {
+        for named in &change.found.remove {
+            let name = &named.full_name;
+            if project.owners.remove(&(named.kind, self.record_of_owner(named)?.new.id)) {
                 self.note("remove", format_args!("owner {name}"));
             } else {
                 self.warn(format!("{name} is not listed as an owner, but may be in a group that is"));
             }
         }
-        for (kind, name) in &change.add {
-            let mut owner = self.find_owner(*kind, name)?;
-            if project.owners.insert((*kind, owner.new.id)) {
-                let name = self.confirmed_name(&project, &owner.new, name)?;
+        for named in &change.found.add {
+            let name = &named.full_name;
+            let mut owner = self.record_of_owner(named)?;
+            if project.owners.insert((named.kind, owner.new.id)) {
+                self.check_invited(&project, &owner.new, &named.given)?;
                 self.note(
                     "add",
                     format_args!("owner {name}, who can give access to everything in {}/", project.folder),
@@ -85,29 +113,10 @@ impl Planner<'_, '_> {
     }
 
     /// A user who has not logged in yet gets an entity, and a group mapping an external group.
-    fn find_owner(&self, kind: IdentityKind, text: &str) -> Result<Revised, AppError> {
-        let all = RightsReader::new(IdentityReader::new(self.view, &self.projects.grants))?
-            .candidates(kind, text)?;
-        let found = Candidate::choose(all, text).map_err(|error| AppError::Conflict(error.to_string()))?;
-        let Candidate { path, name, record, .. } = found.ok_or_else(|| {
-            AppError::missing(match kind {
-                IdentityKind::Group => format!("there is no group {text:?}"),
-                IdentityKind::Entity => {
-                    format!("there is no person {text:?}; someone who uses single sign-on or LDAP must log in once first")
-                }
-            })
-        })?;
-        let id = record.map(|record| record.id);
-        self.assignments()?.record_of(&Assignee { kind, id, mount: path.as_ref(), alias: &name, name: text })
-    }
-
-    /// Returns `given`, or the owner's name if it is their ID.
-    fn readable_name(&self, owner: &Identity, given: &str) -> Result<String, AppError> {
-        if !given.eq_ignore_ascii_case(&owner.id.to_string()) {
-            return Ok(given.to_owned());
-        }
-        let rights = RightsReader::new(IdentityReader::new(self.view, &self.projects.grants))?;
-        Ok(display_name(owner, rights.mounts()))
+    fn record_of_owner(&self, owner: &NamedOwner) -> Result<Revised, AppError> {
+        let NamedOwner { kind, id, mount, alias, full_name, .. } = owner;
+        let assignee = Assignee { kind: *kind, id: *id, mount: mount.as_ref(), alias, name: full_name };
+        self.assignments()?.record_of(&assignee)
     }
 
     fn user(&self, method: &AuthName, name: &str) -> Result<Option<StoredSetting>, AppError> {
@@ -115,9 +124,9 @@ impl Planner<'_, '_> {
         self.projects.grants.verified(cluster_settings::get(&**self.view, method, SettingKind::User, &name)?)
     }
 
-    /// Returns a new owner's full name. Another project's owners could have invited someone under a colleague's name, so
-    /// such a person must be `given` in full.
-    fn confirmed_name(&self, project: &Project, owner: &Identity, given: &str) -> Result<String, AppError> {
+    /// Another project's owners could have invited someone under a colleague's name, so such a person must be `given` in
+    /// full.
+    fn check_invited(&self, project: &Project, owner: &Identity, given: &str) -> Result<(), AppError> {
         let rights = RightsReader::new(IdentityReader::new(self.view, &self.projects.grants))?;
         for (path, name) in logins_of(owner, rights.mounts()) {
             let inviter = self.user(path, name)?.and_then(|row| row.setting.token_settings()?.project);
@@ -129,6 +138,6 @@ impl Planner<'_, '_> {
                 )));
             }
         }
-        Ok(display_name(owner, rights.mounts()))
+        Ok(())
     }
 }

@@ -69,6 +69,6 @@ pub(super) fn finding(subject: Subject) -> Finding {
     }
 }
 
-fn name_within<'a>(path: &AuthName, login: &'a str) -> Option<&'a str> {
+pub(super) fn name_within<'a>(path: &AuthName, login: &'a str) -> Option<&'a str> {
     login.strip_prefix(path.as_str())?.strip_prefix('/')
 }

@@ -1,53 +1,48 @@
-//! Asks the directories whom the names in a change of owners mean.
+//! Tells a change of owners whom its names mean.
 
 use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_core::identity::{IdentityId, IdentityKind};
+use hyperion_vault_core::identity::IdentityKind;
 use hyperion_vault_core::policy::AdminPermit;
 
-use super::{AccessReview, Scope, SubjectKind, only};
-use crate::projects::{OwnerNames, OwnersChange};
+use super::{AccessReview, Scope, Sought, Subject, SubjectKind};
+use crate::projects::{NamedOwner, OwnerNames};
 
 impl OwnerNames for AccessReview {
-    fn replace_with_ids<'a>(
+    fn find_owner<'a>(
         &'a self,
-        permit: AdminPermit,
-        change: &'a mut OwnersChange,
-    ) -> BoxFuture<'a, Result<(), AppError>> {
-        Box::pin(self.replace_directory_names(permit, change))
+        _: &'a AdminPermit,
+        kind: IdentityKind,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<NamedOwner, AppError>> {
+        Box::pin(async move {
+            let found = match kind {
+                IdentityKind::Entity => self.person_named(name, Sought::Entity).await,
+                IdentityKind::Group => self.group_named(name).await,
+            };
+            let owner = found.map_err(|error| match error {
+                AppError::Invalid(choices) => AppError::Conflict(choices),
+                other => other,
+            })?;
+            Ok(NamedOwner {
+                kind,
+                id: owner.id,
+                mount: owner.method.as_ref().map(|(path, _)| path.clone()),
+                alias: owner.short_name().to_owned(),
+                full_name: owner.label().to_owned(),
+                given: name.to_owned(),
+            })
+        })
     }
 }
 
 impl AccessReview {
-    async fn replace_directory_names(
-        &self,
-        permit: AdminPermit,
-        change: &mut OwnersChange,
-    ) -> Result<(), AppError> {
-        if self.questions.logins.directories()?.is_empty() {
-            return Ok(());
-        }
-        let listed = self.directory(permit, Scope::People).await?;
-        for (kind, name) in change.add.iter_mut().chain(&mut change.remove) {
-            let who = name.as_str();
-            if *kind != IdentityKind::Entity || IdentityId::parse(who).is_some() {
-                continue;
-            }
-            let found = self.named(&listed, who, |subject| subject.kind == SubjectKind::Person).await?;
-            // An account that has never logged in cannot own anything, so it matters only if its name was reused.
-            let is_from_directory = found
-                .subjects
-                .iter()
-                .any(|each| each.exact.is_some() || (each.account.is_some() && each.id.is_some()));
-            if is_from_directory {
-                let person =
-                    only(found.subjects, who).map_err(|error| AppError::Conflict(error.to_string()))?;
-                let id = person.and_then(|person| person.id).ok_or_else(|| {
-                    AppError::Conflict(format!("{who} must log in once before they can be an owner"))
-                })?;
-                *name = id.to_string();
-            }
-        }
-        Ok(())
+    async fn group_named(&self, name: &str) -> Result<Subject, AppError> {
+        let who = name.to_owned();
+        let listed = self.blocking(move |review| review.load_named(Scope::People, &who)).await?;
+        self.resolve(&listed, SubjectKind::Group, name).await.map_err(|error| match error {
+            AppError::NotFound(_) => AppError::missing(format!("there is no group {name:?}")),
+            other => other,
+        })
     }
 }

@@ -1,4 +1,9 @@
-//! Finds subjects by name, and gives people the names by which colleagues know them. The rule is [`Naming`].
+//! Decides whom a name means, for every command and page, and gives people the names by which colleagues know them.
+//!
+//! [`Naming`] ranks how well a name fits, and [`Sought`] says who counts. A name that fits several people is refused.
+
+mod entities;
+mod former;
 
 use std::collections::BTreeMap;
 
@@ -8,7 +13,26 @@ use hyperion_vault_core::auth::AuthMethod;
 use hyperion_vault_core::identity::{Ambiguous, Fit, IdentityKind, Naming};
 use hyperion_vault_core::policy::fold_case;
 
-use super::{AccessReview, Directory, Subject, SubjectKind};
+pub use self::entities::NamedLogin;
+use super::{AccessReview, Directory, Scope, Subject, SubjectKind};
+
+const NO_SUCH_GROUP: AppError = AppError::NotFound("no such group");
+const NO_SUCH_PERSON: AppError = AppError::NotFound("no such person");
+
+/// Whom a name can mean. A name without an auth method never means a machine's login.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Sought {
+    /// Someone who can log in, and so get access to a project.
+    Current,
+    /// The same, or else someone who was deleted, because they may still know secrets.
+    CurrentOrFormer,
+    /// The holder of an entity, such as an owner. That can be a deleted user, an entity by its own name, or a machine by
+    /// its full name.
+    Entity,
+    /// Like `Entity`, for group members and second factors, where a short name is first of all a password user's. Such a
+    /// user counts even without an entity, and an entity without a person's login needs its full name.
+    Member,
+}
 
 impl AccessReview {
     /// Appends the known name to each recorded `METHOD/NAME` that has an ID. The ID stays, because names can be shared.
@@ -23,7 +47,7 @@ impl AccessReview {
         Ok(())
     }
 
-    /// Returns the person or group that `who` means.
+    /// Returns the group, or the [current](Sought::Current) person, that `who` means.
     ///
     /// # Errors
     /// [`AppError::NotFound`], or [`AppError::Invalid`] with the choices.
@@ -34,13 +58,40 @@ impl AccessReview {
         who: &str,
     ) -> Result<Subject, AppError> {
         if kind != SubjectKind::Person {
-            let found = listed.named(who, |subject| subject.kind == kind);
-            return only(found, who)?.ok_or(AppError::NotFound("no such group"));
+            return only(listed.named(who, |subject| subject.kind == kind), who)?.ok_or(NO_SUCH_GROUP);
         }
-        let found = self.named(listed, who, |subject| subject.kind == SubjectKind::Person).await?.subjects;
-        only(found, who)?.ok_or(AppError::NotFound(
-            "no such person; someone who uses single sign-on must have logged in once",
-        ))
+        only(self.people_among(listed, who, Sought::Current).await?, who)?.ok_or(NO_SUCH_PERSON)
+    }
+
+    /// Returns the one person whom `who` means.
+    pub(crate) async fn person_named(&self, who: &str, sought: Sought) -> Result<Subject, AppError> {
+        only(self.people_named(who, sought).await?, who)?.ok_or(NO_SUCH_PERSON)
+    }
+
+    /// Returns everyone whom `who` can mean, and fails if there is nobody.
+    pub(crate) async fn people_named(&self, who: &str, sought: Sought) -> Result<Vec<Subject>, AppError> {
+        let name = who.to_owned();
+        let listed =
+            self.blocking(move |review| review.load_people(Scope::People, &name, &|_| false)).await?;
+        Box::pin(self.people_among(&listed, who, sought)).await
+    }
+
+    async fn people_among(
+        &self,
+        listed: &Directory,
+        who: &str,
+        sought: Sought,
+    ) -> Result<Vec<Subject>, AppError> {
+        let named = self.named(listed, who, |subject| subject.kind == SubjectKind::Person).await?;
+        match sought {
+            Sought::Current if named.subjects.is_empty() => Err(AppError::NotFound(
+                "no such person; someone who uses single sign-on must have logged in once",
+            )),
+            Sought::Current => Ok(named.subjects),
+            Sought::CurrentOrFormer => Box::pin(self.current_or_former(listed, who, named)).await,
+            Sought::Entity => self.holders_of_entities(who, named),
+            Sought::Member => Box::pin(self.possible_members(who, named)).await,
+        }
     }
 }
 

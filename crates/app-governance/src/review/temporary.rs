@@ -1,16 +1,17 @@
 //! Adds the temporary grants that are in force to the rights under review.
 
 use hyperion_vault_api::time::rfc3339;
-use hyperion_vault_app::access::identity::{Candidate, IdentityReader, Moment};
+use hyperion_vault_app::access::identity::{IdentityReader, Moment};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::scan::scan_identities;
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::identity::{Identity, IdentityKind, TemporaryGrant};
 use hyperion_vault_core::state::sealed::{AsStored, Sealable};
 
 use super::directory::{Collector, ROWS_MAX};
 use super::subject::Rights;
-use super::{AccessReview, Subject, SubjectKind};
+use super::{AccessReview, Sought, Subject, SubjectKind};
 use crate::projects::holders::display_name;
 
 impl AccessReview {
@@ -73,11 +74,15 @@ impl AccessReview {
     }
 
     /// Finds an entity that reviews do not list as a person, such as a machine or a deleted user.
-    pub(crate) fn unlisted_entity(&self, who: &str) -> Result<Option<Subject>, AppError> {
+    pub(crate) async fn unlisted_entity(&self, who: &str) -> Result<Option<Subject>, AppError> {
+        let found = match self.person_named(who, Sought::Entity).await {
+            Err(AppError::Rejected(ErrorCode::NotFound, _)) => return Ok(None),
+            found => found?,
+        };
         let view = self.replica.view();
         let collector = self.collector(&view)?;
-        let found = Candidate::choose(collector.rights.candidates(IdentityKind::Entity, who)?, who)?;
-        found.and_then(|found| found.record).map(|entity| collector.without_login(&entity)).transpose()
+        let stored = found.id.map(|id| collector.reader().get(IdentityKind::Entity, id)).transpose()?;
+        stored.flatten().map(|stored| collector.without_login(&stored.identity)).transpose()
     }
 
     pub(super) fn with_temporary(&self, view: &View, mut rights: Rights) -> Result<Rights, AppError> {
@@ -97,7 +102,7 @@ impl Rights {
 }
 
 impl Collector<'_> {
-    fn without_login(&self, entity: &Identity) -> Result<Subject, AppError> {
+    pub(super) fn without_login(&self, entity: &Identity) -> Result<Subject, AppError> {
         let rights = Rights { entity: self.resolve(entity.id)?, ..Rights::default() };
         let name = display_name(entity, self.rights.mounts());
         let subject =

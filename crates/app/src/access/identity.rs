@@ -46,7 +46,7 @@ pub use listing::{IdentityDetails, IdentitySummary, Listing, OwnedAlias, Page};
 pub use membership_ends::MembershipEnds;
 pub use reader::{IdentityReader, ResolveError};
 pub use reported::ReportedMembership;
-pub use rights::{Candidate, Login, RightsReader, SsoUser};
+pub use rights::{Login, RightsReader, SsoUser};
 pub use temporary::{Moment, with_temporary_roles};
 pub use write::{IdentityInput, WrittenIdentity};
 

@@ -3,7 +3,8 @@
 use anyhow::bail;
 use clap::{Args, Subcommand};
 use hyperion_vault_admin::{
-    Admin, ExternalGroup, Group, GroupChange, GroupSummary, ListChange, Login, Member, Resource,
+    Admin, ExternalGroup, Group, GroupChange, GroupSummary, ListChange, Login, Member, MemberChanges,
+    Resource,
 };
 
 use super::access::kept::{EndKept, Loss, Lost};
@@ -11,7 +12,7 @@ use super::details::{UNREADABLE, aligned, names};
 use super::login_path::LoginPath;
 use super::token_flags::{NewPermissions, PermissionEdits};
 use super::{Confirmation, NOTHING_TO_CHANGE, administer, report};
-use crate::output::{self, Format, or_dash, printable, table};
+use crate::output::{self, Format, or_dash, printable, report_error, table};
 use crate::remote::Remote;
 
 /// Manage groups, whose roles and policies apply to their members
@@ -47,7 +48,7 @@ struct CreateGroup {
     name: String,
     #[command(flatten)]
     permissions: NewPermissions,
-    /// User to add (repeatable)
+    /// Person to add, or a full name such as jwt/deploy or entity:kim (repeatable)
     #[arg(long, value_name = "NAME", conflicts_with = "sso")]
     member: Vec<String>,
     #[command(flatten)]
@@ -101,10 +102,10 @@ struct EditGroup {
     name: String,
     #[command(flatten)]
     permissions: PermissionEdits,
-    /// User to add (repeatable)
+    /// Person to add, or a full name such as jwt/deploy or entity:kim (repeatable)
     #[arg(long, value_name = "NAME")]
     add_member: Vec<String>,
-    /// User to remove, or the name or ID of an entity (repeatable)
+    /// Person to remove, a full name, or the name or ID of an entity (repeatable)
     #[arg(long, value_name = "NAME")]
     remove_member: Vec<String>,
     #[command(flatten)]
@@ -172,7 +173,8 @@ async fn create(admin: &Admin, args: &CreateGroup) -> anyhow::Result<()> {
         bail!("--sso-group requires --sso with the path of the auth method");
     }
     let group = Resource::group(&args.name)?;
-    admin.create_group(&group, &args.source.change(args.permissions.changes(), &args.member, &[])).await?;
+    let change = args.source.change(args.permissions.changes(), &args.member, &[]);
+    report_members(&admin.create_group(&group, &change).await?);
     report(&args.format, "created", &group)
 }
 
@@ -184,19 +186,30 @@ async fn edit(admin: &Admin, args: &EditGroup) -> anyhow::Result<()> {
     let group = admin.find_group(&args.name).await?;
     let replaces_list = change.roles.set.is_some() || change.policies.set.is_some();
     let before = if replaces_list { admin.group(&group).await.ok() } else { None };
-    let removed = admin.edit_group(&group, &change).await?;
-    report(&args.format, "updated", &group)?;
+    let members = admin.edit_group(&group, &change).await?;
+    report_members(&members);
+    let is_repeated =
+        members.added.is_empty() && GroupChange { add_members: Vec::new(), ..change.clone() }.is_empty();
+    report(&args.format, if is_repeated { "nothing changed in" } else { "updated" }, &group)?;
     let (roles, policies) = before.map(|it| (it.summary.roles, it.summary.policies)).unwrap_or_default();
     let lost = Lost::by_edit(
         (&change.roles, roles.unwrap_or_default()),
         (&change.policies, policies.unwrap_or_default()),
     );
     args.ending.follow_up(admin.client(), &Loss { is_group: true, name: args.name.clone(), lost }).await?;
-    for name in removed {
-        let loss = Loss { is_group: false, name, lost: Lost::group(group.name()) };
+    for member in members.removed {
+        let loss = Loss { is_group: false, name: member.id, lost: Lost::group(group.name()) };
         args.ending.follow_up(admin.client(), &loss).await?;
     }
     Ok(())
+}
+
+fn report_members(MemberChanges { added, unchanged, removed }: &MemberChanges) {
+    for (result, members) in [("removed", removed), ("added", added), ("already a member:", unchanged)] {
+        for member in members {
+            report_error(&format!("{result} {}", printable(&member.full_name)));
+        }
+    }
 }
 
 fn groups_table(groups: &[GroupSummary]) -> String {

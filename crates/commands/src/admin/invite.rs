@@ -63,6 +63,7 @@ pub(super) async fn run(admin: &Admin, path: &str, args: &InviteUser) -> anyhow:
         Some(project) => invite_to_project(admin, path, project, args).await?,
         None => invite(admin, path, &user, args).await?,
     };
+    super::user::report_user(path, &user);
     let address = admin.link_address().trim().trim_end_matches('/');
     // Browsers do not send the fragment, so the code reaches no access log.
     let link = Zeroizing::new([address, "/ui/invitation#", issued.code.expose()].concat());

@@ -17,7 +17,7 @@ impl LoginPath {
 
 impl Args for LoginPath {
     fn augment_args(command: Command) -> Command {
-        let help = "Path of the auth method with which they log in. Without it, other methods are tried after the default";
+        let help = "Path of the auth method with which they log in. Without it, a name that no password user has had can mean one person at another method";
         command.arg(Arg::new(ID).long(ID).value_name("PATH").default_value(USERPASS).help(help))
     }
 

@@ -7,7 +7,7 @@ use hyperion_vault_admin::{Fields, USERPASS};
 use serde_json::Value;
 
 use super::login_path::LoginPath;
-use super::{Confirmation, administer, say};
+use super::{Confirmation, administer, report_person, say};
 use crate::login::second_factor::{read_code, show_enrollment};
 use crate::output::{self, Format, table};
 use crate::remote::Remote;
@@ -137,15 +137,18 @@ pub(super) fn run(args: &MfaArgs) -> anyhow::Result<()> {
             admin.remove_mfa_enforcement(name).await?;
             say(&format!("deleted MFA enforcement {name}"))
         }
-        MfaCommand::Enroll(Enroll { person, choice }) => show_enrollment(
-            &admin.enroll((person.path.given(), &person.name), choice.mfa_method.as_deref()).await?,
-        ),
+        MfaCommand::Enroll(Enroll { person, choice }) => {
+            let (full_name, enrollment) =
+                admin.enroll((person.path.given(), &person.name), choice.mfa_method.as_deref()).await?;
+            report_person(&full_name);
+            show_enrollment(&enrollment)
+        }
         MfaCommand::Reset(Reset { person: Person { name, path }, confirmation }) => {
-            let login = admin.find_login(path.given(), USERPASS, name).await?;
-            let effect =
-                format!("The keys and recovery codes of {name} at {} will stop working.", login.path);
+            let person = admin.find_person(path.given(), USERPASS, name).await?;
+            let effect = format!("The keys and recovery codes of {} will stop working.", person.full_name);
             confirmation.require(&effect, name)?;
-            admin.reset_factors((&login.path, &login.name)).await?;
+            admin.reset_factors(&person).await?;
+            report_person(&person.full_name);
             say(&format!("reset the second factors of {name}"))
         }
         MfaCommand::Replace(Replace { code_file, choice }) => {

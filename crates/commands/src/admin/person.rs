@@ -13,7 +13,7 @@ use hyperion_vault_api::client::Client;
 use self::confirm::Confirm;
 pub(super) use self::offboarding::describe_exposure;
 use self::offboarding::{CleanUp, Offboard};
-use super::say;
+use super::{report_person, say};
 use crate::failure::with_hint;
 use crate::value_input::{self, InputMode};
 
@@ -67,6 +67,7 @@ pub(super) async fn run(
     command: &PersonCommand,
 ) -> anyhow::Result<()> {
     let full_name = |name: &str| method.map_or_else(|| name.to_owned(), |method| format!("{method}/{name}"));
+    let client = &client.clone().on_person(report_person);
     match command {
         PersonCommand::Disable(Disable { name }) => {
             client.set_person_disabled(&full_name(name), true).await.map_err(with_hint)?;

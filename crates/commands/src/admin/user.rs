@@ -12,7 +12,7 @@ use super::invite::{self, InviteUser};
 use super::password::PasswordSource;
 use super::person::{self, PersonCommand};
 use super::token_flags::{GrantEdits, NewGrants};
-use super::{Confirmation, NOTHING_TO_CHANGE, administer, report, say, warn};
+use super::{Confirmation, NOTHING_TO_CHANGE, administer, report, report_person, say, warn};
 use crate::failure::with_hint;
 use crate::output::{self, Format, printable, report_error};
 use crate::remote::Remote;
@@ -192,7 +192,7 @@ async fn link(admin: &Admin, path: Option<&str>, args: &Link) -> anyhow::Result<
     request.name = path.map_or_else(|| args.name.clone(), |path| format!("{path}/{}", args.name));
     request.other.clone_from(&args.other);
     request.different = args.different;
-    admin.client().link_people(&request).await.map_err(with_hint)?;
+    admin.client().clone().on_person(report_person).link_people(&request).await.map_err(with_hint)?;
     let result = if args.different { "different people" } else { "one person" };
     say(&format!("{} and {} are {result}", request.name, request.other))
 }
@@ -203,9 +203,9 @@ async fn relink(admin: &Admin, path: Option<&str>, args: &Relink) -> anyhow::Res
     };
     // A username has no slash.
     let (path, name) = name.rsplit_once('/').map_or((path, name), |(path, name)| (Some(path), name));
-    let login = admin.find_login(path, LDAP, name).await?;
-    admin.relink((&login.path, &login.name), args.username.as_deref()).await?;
-    say(&format!("relinked {}/{}", login.path, login.name))
+    let person = admin.find_person(path, LDAP, name).await?;
+    admin.relink(&person, args.username.as_deref()).await?;
+    say(&format!("relinked {}", person.full_name))
 }
 
 async fn relink_all(admin: &Admin, path: &str) -> anyhow::Result<()> {
@@ -234,6 +234,7 @@ async fn create(admin: &Admin, path: &str, args: &CreateUser) -> anyhow::Result<
         report_error(&printable(&format!("enabled the userpass auth method at {path}")));
     }
     admin.create_user(&user, &password, &args.grants.change()).await?;
+    report_user(path, &user);
     args.password.report(&args.format, "created", &user, &password)
 }
 
@@ -267,6 +268,7 @@ async fn edit(admin: &Admin, path: &str, args: &EditUser) -> anyhow::Result<()> 
     // A token may be allowed to write a user without reading it.
     let before = if replaces_list { admin.record(&user).await.ok() } else { None };
     admin.edit_user(&user, &change).await?;
+    report_user(path, &user);
     report(&args.format, "updated", &user)?;
     let held = |key| before.as_ref().and_then(|record| record.strings(key)).unwrap_or_default();
     let lost =
@@ -280,10 +282,17 @@ async fn reset_password(admin: &Admin, path: &str, args: &ResetPassword) -> anyh
     admin.reject_missing(&user).await?;
     let password = args.password.read()?;
     admin.set_password(&user, &password).await?;
+    report_user(path, &user);
     args.password.report(&args.format, "reset the password of", &user, &password)
 }
 
 async fn delete(admin: &Admin, path: &str, args: &DeleteUser) -> anyhow::Result<()> {
     let user = Resource::user(path, &args.name)?;
-    args.confirmation.remove(admin, &user, "The user's tokens and web UI sessions will be revoked. To list the secrets that they know, use `user offboard` first.").await
+    args.confirmation.remove(admin, &user, "The user's tokens and web UI sessions will be revoked. To list the secrets that they know, use `user offboard` first.").await?;
+    report_user(path, &user);
+    Ok(())
+}
+
+pub(super) fn report_user(path: &str, user: &Resource) {
+    report_person(&format!("{}/{}", path.trim_matches('/'), user.name()));
 }

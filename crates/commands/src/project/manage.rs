@@ -301,7 +301,7 @@ async fn grant(client: &Client, args: &Grant) -> anyhow::Result<()> {
 async fn set_lasting(client: &Client, args: &Grant, request: &SetAccessRequest) -> anyhow::Result<bool> {
     let has_notice = Arc::new(AtomicBool::new(false));
     let flag = Arc::clone(&has_notice);
-    let client = &client.clone().on_notice(move |notice| {
+    let client = &client.clone().on_person(crate::admin::report_person).on_notice(move |notice| {
         flag.store(true, Ordering::Relaxed);
         if !keep_for_hint(notice) {
             report_error(&format!("warning: {}", printable(notice)));

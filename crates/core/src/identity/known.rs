@@ -3,6 +3,9 @@
 use super::{Alias, DirectoryAccount, Identity, IdentityId, IdentityKind};
 use crate::policy::fold_case;
 
+/// Marks a name as that of an entity, and not of a login.
+pub const ENTITY_PREFIX: &str = "entity:";
+
 /// How well a name fits. Only the best fits count, so a name that someone chose at their provider takes no login's place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fit {
@@ -10,7 +13,7 @@ pub enum Fit {
     Indirect,
     /// The name with or without its auth method, or an address that stands in for an opaque ID.
     Direct,
-    /// `METHOD/NAME` as it is stored, or an ID.
+    /// `METHOD/NAME` as it is stored, `entity:NAME`, or an ID.
     Exact,
 }
 
@@ -47,7 +50,11 @@ impl<'a> Naming<'a> {
     #[must_use]
     pub fn fit(&self, who: &str) -> Option<Fit> {
         let has_id = |(record, id): (&Identity, IdentityId)| record.id == id || record.merged.contains(&id);
+        let has_name = |(record, name): (&Identity, &str)| {
+            record.kind == IdentityKind::Entity && fold_case(record.name.as_str()) == fold_case(name)
+        };
         if self.path.and_then(|path| within(path, who)) == Some(self.name)
+            || self.record.zip(who.strip_prefix(ENTITY_PREFIX)).is_some_and(has_name)
             || self.record.zip(IdentityId::parse(who)).is_some_and(has_id)
         {
             return Some(Fit::Exact);

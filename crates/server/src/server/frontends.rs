@@ -196,7 +196,7 @@ impl Components {
         let use_cases =
             || self.native_api(&settings, Arc::clone(&lockouts), Arc::clone(&logins), watches, stop);
         let native = use_cases();
-        let vault = Arc::new(self.vault_api(&settings, Arc::clone(&logins), ca_port));
+        let vault = Arc::new(self.vault_api(&settings, &native, ca_port));
         let ca = Arc::new(CaApi(Arc::clone(&vault)));
         let vault = settings.access.serves_vault_api.then_some(vault);
         let web_ui = Arc::new(self.web_ui(&settings, use_cases(), tls.is_some()));
@@ -284,7 +284,8 @@ impl Components {
         )
     }
 
-    fn vault_api(&self, settings: &Settings, logins: Arc<Logins>, ca_port: Option<u16>) -> VaultApi {
+    fn vault_api(&self, settings: &Settings, native: &NativeApi, ca_port: Option<u16>) -> VaultApi {
+        let logins = Arc::clone(&native.logins);
         let replica = &self.replica;
         let grants = &self.grants;
         VaultApi {
@@ -302,6 +303,7 @@ impl Components {
             policies: Policies::new(Arc::clone(replica), Arc::clone(grants)),
             service_tokens: Arc::new(self.service_tokens()),
             identities: self.identities(&logins),
+            access_review: native.access_review.clone(),
             logins,
             cluster_settings: self.cluster_settings(),
             cluster: self.cluster(),

@@ -456,6 +456,7 @@ impl Parts {
             service_tokens: Arc::new(self.service_tokens()),
             identities: Identities::new(replica.clone(), grants.clone(), entropy.clone())
                 .asking(native.logins.clone()),
+            access_review: native.access_review.clone(),
             logins: native.logins.clone(),
             cluster_settings: settings.clone(),
             wrapping: Wrapping::new(replica.clone(), entropy.clone()),

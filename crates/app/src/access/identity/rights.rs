@@ -25,7 +25,6 @@ use hyperion_vault_core::state::table::identities::{self, UniqueKey};
 use hyperion_vault_core::time::Timestamp;
 
 pub(crate) use admin::Admin;
-pub use named::Candidate;
 pub use sso_user::SsoUser;
 
 use super::IdentityReader;

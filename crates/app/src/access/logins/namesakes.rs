@@ -10,12 +10,12 @@ use std::sync::Arc;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::Verified;
 use hyperion_vault_core::auth::AuthName;
-use hyperion_vault_core::identity::{Alias, Identity, IdentityId, IdentityKind};
+use hyperion_vault_core::identity::{Alias, Identity, IdentityId};
 use hyperion_vault_core::policy::{Permit, call};
 
 use super::accounts::Lookup;
 use super::{Logins, MountedAuthMethod};
-use crate::access::identity::{AccountLink, Candidate, Holder, IdentityReader, RightsReader, displaced_name};
+use crate::access::identity::{AccountLink, Holder, IdentityReader, RightsReader, displaced_name};
 use crate::error::AppError;
 
 /// Follows a name to select the account that has it now.
@@ -149,36 +149,6 @@ impl Logins {
         let current = found.current.filter(|account| account.is_stored).map(|account| account.entity.id);
         let warning = found.doubt.and_then(|doubt| doubt.warning(mounted.name()));
         Ok((current.or(found.stored.map(|holder| holder.stored.identity.id)), warning))
-    }
-
-    /// Returns the auth method and the name there of the person whom `who` means, who need not have logged in.
-    ///
-    /// # Errors
-    /// [`AppError::Invalid`] if the name stands for several people.
-    pub async fn login_named(
-        &self,
-        _: &Permit<call::LookUpIdentity>,
-        who: &str,
-    ) -> Result<Option<(AuthName, String)>, AppError> {
-        let view = self.replica.view();
-        let grants = Arc::clone(&self.grants);
-        let name = who.to_owned();
-        let scan = move || {
-            RightsReader::new(IdentityReader::new(&view, &grants))?.candidates(IdentityKind::Entity, &name)
-        };
-        let mut all = tokio::task::spawn_blocking(scan).await.map_err(AppError::internal)??;
-        for mounted in self.directories()? {
-            let path = Some(mounted.name());
-            let Some(name) = mounted.username_in(who) else { continue };
-            if all.iter().any(|known| known.path.as_ref() == path && known.name.eq_ignore_ascii_case(name)) {
-                continue;
-            }
-            let found = self.namesakes(&mounted, name).await?;
-            let current = found.current.map(|account| account.entity);
-            let entity = current.or(found.stored.map(|holder| holder.stored.identity));
-            all.extend(entity.map(|entity| Candidate::new(IdentityKind::Entity, path, name, Some(entity))));
-        }
-        Ok(Candidate::choose(all, who)?.and_then(|found| Some((found.path?, found.name))))
     }
 
     /// Creates the entity that a login with this name would. Returns the IDs of the entity and its alias, or `None` if no

@@ -9,6 +9,7 @@ use hyperion_vault_app::state::revision;
 use hyperion_vault_app_governance::review::{Scope, Subject, SubjectKind};
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::auth::SettingKind;
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
 use hyperion_vault_core::policy::call::{self, IdentityPath, Selector};
 use hyperion_vault_core::time::Timestamp;
@@ -290,10 +291,15 @@ async fn member_ids(
             }
             Some(member) => ui.people.entity_id(&user.principal, member, &mut call.audit).await?,
             None if kind == SubjectKind::Person && IdentityId::parse(&name).is_none() => {
-                let person = ui.people.find(&user.principal, &name).await.map_err(|error| match error {
-                    AppError::NotFound(_) => AppError::Invalid(format!("there is no member named {name}")),
-                    other => other,
-                })?;
+                let person =
+                    ui.people.find_member(&user.principal, &name).await.map_err(|error| match error {
+                        AppError::NotFound(_) => {
+                            AppError::Invalid(format!("there is no member named {name}"))
+                        }
+                        AppError::Rejected(ErrorCode::NotFound, advice) => AppError::Invalid(advice),
+                        other => other,
+                    })?;
+                request::notify(format!("the full name of {name} is {}", person.label()));
                 ui.people.entity_id(&user.principal, &person, &mut call.audit).await?
             }
             None => IdentityId::parse(&name)

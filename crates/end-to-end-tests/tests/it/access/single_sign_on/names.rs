@@ -102,3 +102,105 @@ async fn a_group_is_found_by_its_name_at_the_provider() {
         provider.cli(&format!("group delete {name} --yes"), 3, "does not exist");
     }
 }
+
+impl Provider<'_> {
+    /// Logs a CI job in as `jwt/NAME`, and returns its token.
+    async fn job(&self, name: &str) -> String {
+        let jwt = self.issuer.sign(json!({"sub": name, "aud": "vault"}));
+        let login = post(self.vault, "auth/jwt/login", json!({"role": "ci", "jwt": jwt})).await;
+        login["auth"]["client_token"].as_str().unwrap().to_owned()
+    }
+
+    /// Signs a person on as `oidc/NAME`, and returns their token.
+    async fn person(&self, name: &str) -> String {
+        self.token(json!({"sub": name, "preferred_username": name})).await
+    }
+
+    async fn is_admin(&self, token: &str) -> bool {
+        status(self.vault, token, "admin/people").await == 200
+    }
+}
+
+/// Regression test: a short name that was no password user's went to any namesake, and once made a CI login an admin.
+#[tokio::test]
+async fn a_short_name_means_one_person_or_nobody() {
+    let vault = start();
+    let provider = Provider::start(&vault).await;
+    post(&vault, "auth/oidc/role/staff", json!({"user_claim": "preferred_username"})).await;
+    post(&vault, "sys/auth/jwt", json!({"type": "jwt"})).await;
+    let key = provider.issuer.public_key_pem();
+    post(&vault, "auth/jwt/config", json!({"jwt_validation_pubkeys": [key]})).await;
+    post(&vault, "auth/jwt/role/ci", json!({"user_claim": "sub", "bound_audiences": "vault"})).await;
+    provider.cli("group create admins --role admin", 0, "");
+    provider.cli("project create shop -e prod", 0, "");
+    provider.cli("mfa require unused --group admins", 0, "");
+    provider.cli("mfa delete unused --yes", 0, "");
+    never_a_machine(&provider).await;
+    never_the_namesake_of_a_deleted_user(&provider).await;
+    an_entity_by_its_own_name(&provider).await;
+}
+
+async fn never_a_machine(provider: &Provider<'_>) {
+    let job = provider.job("sam").await;
+    for (line, code) in
+        [("group edit admins --add-member", 3), ("mfa enroll", 3), ("project edit shop --yes --add-owner", 1)]
+    {
+        provider.cli(&format!("{line} sam"), code, "use jwt/sam if you mean that");
+    }
+    provider.cli("project grant shop sam --read prod", 3, "no such person");
+
+    let sam = provider.person("sam").await;
+    provider.cli("group edit admins --add-member sam", 0, "added oidc/sam");
+    provider.cli("group edit admins --add-member sam", 0, "already a member: oidc/sam");
+    assert_eq!([provider.is_admin(&sam).await, provider.is_admin(&job).await], [true, false]);
+    provider.cli("group edit admins --remove-member sam", 0, "removed oidc/sam");
+    for line in
+        ["project grant shop sam --read prod", "mfa enroll sam", "mfa reset sam --yes", "user disable sam"]
+    {
+        provider.cli(line, 0, "full name: oidc/sam");
+    }
+    for option in ["--add-owner", "--remove-owner"] {
+        provider.cli(&format!("project edit shop --yes {option} sam"), 0, "owner oidc/sam");
+    }
+    provider.cli("group edit admins --add-member jwt/sam", 0, "added jwt/sam");
+    assert!(provider.is_admin(&job).await);
+}
+
+async fn never_the_namesake_of_a_deleted_user(provider: &Provider<'_>) {
+    let namesakes = [provider.person("ada").await, provider.person("bob").await];
+    for name in ["ada", "bob"] {
+        provider.cli(&format!("user create {name} --generate"), 0, &format!("full name: userpass/{name}"));
+    }
+    // Ada gets an entity. Of Bob, only the access record will know.
+    provider.cli("group edit admins --add-member ada", 0, "added userpass/ada");
+    for name in ["ada", "bob"] {
+        provider.cli(&format!("user delete {name} --yes"), 0, "");
+    }
+    provider.cli("group edit admins --remove-member ada", 0, "removed userpass/ada");
+    provider.cli("group edit admins --add-member ada", 3, "user ada does not exist");
+    provider.cli("group edit admins --add-member bob", 1, "oidc/bob or userpass/bob (deleted)");
+    provider.cli("auth move userpass staff --yes", 0, "");
+    for name in ["ada", "bob"] {
+        provider.cli(&format!("mfa enroll {name}"), 1, &format!("oidc/{name} or staff/{name} (deleted)"));
+    }
+    for token in namesakes {
+        assert!(!provider.is_admin(&token).await);
+    }
+}
+
+async fn an_entity_by_its_own_name(provider: &Provider<'_>) {
+    let job = provider.job("kim").await;
+    post(provider.vault, "identity/entity", json!({"name": "kim"})).await;
+    provider.cli("group edit admins --add-member kim", 3, "use jwt/kim or entity:kim");
+    let mut tab = Tab::admin(provider.vault).await;
+    tab.open("/ui/group?name=admins").await;
+    tab.press("save", &[("members", "kim")]).await.expect(400, "use jwt/kim or entity:kim");
+    provider.cli("group edit admins --add-member entity:kim --add-member jwt/kim", 0, "added entity:kim");
+    provider.person("kim").await;
+    for line in ["group edit admins --add-member", "project edit shop --yes --add-owner"] {
+        provider.cli(&format!("{line} kim"), 1, "use oidc/kim or entity:kim");
+    }
+    provider.cli("group edit admins --remove-member kim", 0, "removed entity:kim");
+    provider.cli("group edit admins --remove-member kim", 1, "has no member kim");
+    assert!(provider.is_admin(&job).await);
+}

@@ -132,10 +132,10 @@ pub(super) async fn set_access(request: &Request<'_>, call: &mut Call) -> Handle
         }
         Err(error) => Err(error),
     };
-    if let Err(error) = saved {
-        return page.refuse(error, form, call);
-    }
-    let notice = Notice::new(NoticeKind::Saved, "Access");
+    let notice = match saved {
+        Ok(full_name) => Notice::new(NoticeKind::Saved, &format!("Access of {full_name}")),
+        Err(error) => return page.refuse(error, form, call),
+    };
     let is_lowered =
         levels.iter().any(|(name, level)| level == "none" || form.words("seen_write").contains(name));
     let next = match is_lowered {

@@ -85,11 +85,15 @@ pub(super) async fn give(request: &Request<'_>, call: &mut Call) -> HandlerResul
         }
         Err(error) => Err(error),
     };
-    if let Err(error) = saved {
-        return page.refuse(error, form, call);
-    }
-    let notice = Notice::new(NoticeKind::Saved, "Temporary access");
+    let notice = match saved {
+        Ok(grants) => Notice::new(NoticeKind::Saved, &described(grants.first())),
+        Err(error) => return page.refuse(error, form, call),
+    };
     request.ui.redirect_with_notice(call, &notice, &request.tab_address(Tab::Access))
+}
+
+fn described(grant: Option<&ListedGrant>) -> String {
+    grant.map_or_else(|| "Temporary access".to_owned(), |grant| format!("Temporary access of {}", grant.name))
 }
 
 /// Shows the grant whose ID the query has, or ends it.
@@ -131,5 +135,5 @@ async fn end(request: &Request<'_>, listed: &ListedGrant, call: &mut Call) -> Ha
     let grantee = Grantee::parse(listed.kind, &listed.name)?;
     request.ui.owners.set_temporary_access(&request.permit, &grantee, &change, &mut call.audit).await?;
     let next = request.after_loss(listed.kind, &listed.name, &access).await;
-    request.ui.redirect_with_notice(call, &Notice::new(NoticeKind::Revoked, "Temporary access"), &next)
+    request.ui.redirect_with_notice(call, &Notice::new(NoticeKind::Revoked, &described(Some(listed))), &next)
 }

@@ -1,4 +1,4 @@
-//! Finds the people whom a name can mean, including those whom no alias names yet, and those who were deleted.
+//! Adds the people whom no alias names: those of a federation, and those who were deleted.
 
 use std::collections::BTreeSet;
 
@@ -6,52 +6,38 @@ use hyperion_vault_app::access::identity::SsoUser;
 use hyperion_vault_app::access::logins::Doubt;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_auth::Declaration;
-use hyperion_vault_core::policy::Principal;
 
-use super::People;
 use crate::record::{REPORT_WAIT, Reader};
-use crate::review::{Directory, Scope, Subject, SubjectKind};
+use crate::review::deleted::name_within;
+use crate::review::namesakes::Named;
+use crate::review::{AccessReview, Directory, Scope, Subject, SubjectKind};
 
-impl People {
-    /// Returns everyone who has this name, which may start with the path of an auth method. Needs an admin.
-    ///
+impl AccessReview {
     /// # Errors
     /// [`AppError::NotFound`] if there is nobody, or the error of a directory that could know them.
-    pub async fn named(&self, caller: &Principal, name: &str) -> Result<Vec<Subject>, AppError> {
-        caller.authorize_review()?;
-        self.find_all(name).await
-    }
-
-    pub(super) async fn find_all(&self, name: &str) -> Result<Vec<Subject>, AppError> {
-        let who = name.to_owned();
-        let mut listed =
-            self.review.blocking(move |review| review.load_people(Scope::People, &who, &|_| false)).await?;
-        let mut named =
-            self.review.named(&listed, name, |subject| subject.kind == SubjectKind::Person).await?;
+    pub(super) async fn current_or_former(
+        &self,
+        listed: &Directory,
+        who: &str,
+        mut named: Named,
+    ) -> Result<Vec<Subject>, AppError> {
         let indirect = if named.is_indirect { std::mem::take(&mut named.subjects) } else { Vec::new() };
-        let methods = self.auth_methods.logins()?;
-        let within = |path: &str| name.strip_prefix(path).and_then(|rest| rest.strip_prefix('/'));
-        let has_path = methods.iter().any(|method| within(&method.name).is_some());
-        for method in &methods {
-            let Some(name) = within(&method.name).or((!has_path).then_some(name)) else { continue };
+        let mounts = self.auth_mounts()?;
+        let has_path = mounts.keys().any(|path| name_within(path, who).is_some());
+        for (path, mount) in &mounts {
+            let Some(name) = name_within(path, who).or((!has_path).then_some(who)) else { continue };
             let is_here =
-                |person: &Subject| person.sso_user.as_ref().is_some_and(|user| user.path == method.name);
+                |person: &Subject| person.sso_user.as_ref().is_some_and(|user| user.path == path.as_str());
             if !named.subjects.iter().any(is_here) {
-                let declared = self.logins.declaration(method.mount.method);
-                named.subjects.extend(self.find_sso_user(&listed, declared, (&method.name, name)).await?);
+                let declared = self.questions.logins.declaration(mount.method);
+                named.subjects.extend(self.find_sso_user(listed, declared, (path.as_str(), name)).await?);
             }
         }
-        if named.subjects.is_empty() {
-            listed = self.review.blocking(|review| review.load(Scope::People)).await?;
-        }
         if named.subjects.is_empty() && named.warnings().is_empty() {
-            named.subjects = self.find_deleted(&listed, name).await?;
+            named.subjects = self.find_deleted(who).await?;
         }
         if named.subjects.is_empty() {
             named.subjects = indirect;
-        }
-        if named.subjects.is_empty() {
-            named.subjects.extend(self.future_sign_on(&listed, name)?);
         }
         if !named.subjects.is_empty() {
             return Ok(named.subjects);
@@ -73,11 +59,12 @@ impl People {
     }
 
     /// Finds the people whose user, entity or auth method was deleted.
-    async fn find_deleted(&self, listed: &Directory, who: &str) -> Result<Vec<Subject>, AppError> {
-        let users = self.review.deleted_users(who)?;
+    async fn find_deleted(&self, who: &str) -> Result<Vec<Subject>, AppError> {
+        let users = self.deleted_users(who)?;
         if !users.is_empty() {
             return Ok(users);
         }
+        let listed = self.blocking(|review| review.load(Scope::People)).await?;
         let entities = listed.subjects.iter().filter_map(Subject::entity).map(|resolved| &resolved.entity);
         let present: BTreeSet<_> =
             entities.flat_map(|entity| entity.merged.iter().chain([&entity.id])).collect();
@@ -92,7 +79,7 @@ impl People {
                 names.insert(name);
             }
         }
-        let people = names.iter().filter_map(|name| self.review.deleted_person(name).transpose());
+        let people = names.iter().filter_map(|name| self.deleted_person(name).transpose());
         people.collect()
     }
 
