@@ -81,7 +81,10 @@ pub(crate) async fn call(api: &VaultApi, matched: &RouteMatch, call: &mut Call) 
     }
     let EngineReply { response, lease } = result?;
     // A route that only returns headers answers `HEAD` with 200, as RFC 8555 asks for nonces.
-    let reply = reply(response, call.method == Method::HEAD && !route.returns_data)?;
+    let mut reply = reply(response, call.method == Method::HEAD && !route.returns_data)?;
+    if matches!(reply.content, Content::Empty) {
+        reply = reply.with_warnings(crate::auth::notices_for_body(call));
+    }
     Ok(match lease {
         Some(lease) => reply.with_lease(lease),
         None if route.starts_job => reply.with_status(202),

@@ -114,13 +114,13 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
     let permit = api.cluster_settings.permit_write(&caller, role_name(call)?)?;
     let fields = nulls::clear(Fields::parse(&body)?, GRANTS);
     let inert = inert::read(INERT, &fields)?;
-    let kept = OnceLock::new();
+    let written = OnceLock::new();
     let former = OnceLock::new();
     let change = |role: Option<TokenRole>| {
         former.get_or_init(|| role.clone());
         let mut role = apply_fields(role.unwrap_or_else(TokenRole::unrestricted), &fields)?;
         role.token.inert = inert.apply(role.token.inert);
-        kept.get_or_init(|| null_warnings(&fields, role.clone()));
+        written.get_or_init(|| role.clone());
         Ok(role)
     };
     // A dry run validates the fields and marks them as read before the check for unknown ones.
@@ -130,8 +130,17 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
         call.audit.set_success_status(200);
     }
     api.cluster_settings.write(&permit, &mut call.audit, change).await?;
-    warnings.extend(warn_of_renewals(api, call, permit.target().name(), former.into_inner().flatten()).await);
-    Ok(Reply::no_content().with_warnings(warnings).with_warnings(kept.into_inner().unwrap_or_default()))
+    let former = former.into_inner().flatten();
+    let after = written.into_inner().map(shown);
+    if let Some((before, after)) = former.clone().map(shown).zip(after.as_ref()) {
+        let [before, after] = [&before, after].map(|role| json!(role).to_string());
+        let records = [before.as_bytes(), after.as_bytes()];
+        nulls::removal_warnings(&fields, records, permit.can_read()).into_iter().for_each(request::notify);
+    }
+    warnings.extend(warn_of_renewals(api, call, permit.target().name(), former).await);
+    Ok(Reply::no_content()
+        .with_warnings(warnings)
+        .with_warnings(after.map(|role| null_warnings(&fields, role)).unwrap_or_default()))
 }
 
 /// Tells the caller if replacing or deleting `former` has stopped renewals. Returns the warnings that belong in the body.
@@ -149,9 +158,12 @@ async fn warn_of_renewals(
     auth::notices_for_body(call)
 }
 
+fn shown(role: TokenRole) -> RoleResponse {
+    RoleResponse::new(&AuthName::default(), role)
+}
+
 /// Leaves out the durations, for which Vault ignores `null` too.
-fn null_warnings(fields: &Fields<'_>, role: TokenRole) -> Vec<String> {
-    let shown = RoleResponse::new(&AuthName::default(), role);
+fn null_warnings(fields: &Fields<'_>, shown: RoleResponse) -> Vec<String> {
     nulls::warnings_among(
         fields,
         &json!(RoleResponse { token_explicit_max_ttl: 0, token_period: 0, ..shown }),

@@ -96,9 +96,10 @@ impl<'a> Fields<'a> {
         self.fields.iter().any(|field| field.name == name)
     }
 
+    /// Includes those that [`nulls::clear`](crate::nulls::clear) has emptied.
     #[must_use]
     pub fn has_nulls(&self) -> bool {
-        self.fields.iter().any(|field| field.value.get() == "null")
+        self.fields.iter().any(|field| field.is_cleared || field.value.get() == "null")
     }
 
     /// Does not mark the field as read.

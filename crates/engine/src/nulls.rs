@@ -1,5 +1,8 @@
 //! What `null` means in a write. Vault reads it as the empty value, which takes a grant away but also lifts a restriction.
-//! Here it empties the fields that declare [`OnNull::Clears`], and a client is warned of every value that it leaves in place.
+//! Here it empties the fields that declare [`OnNull::Clears`], and a client is warned of every value that it leaves in place,
+//! and of every list from which it removes entries.
+
+use std::collections::BTreeSet;
 
 use serde_json::value::RawValue;
 
@@ -14,6 +17,8 @@ const SPELLINGS: [(&str, &str); 5] = [
     ("policies", "token_policies"),
     ("root_credentials_rotate_statements", "root_rotation_statements"),
 ];
+/// The most bytes of removed entries that a warning names. It may travel in a header.
+const NAMED_BYTES_MAX: usize = 400;
 /// How responses show a field that has no value.
 const UNSET: [&str; 7] = [r#""""#, "[]", "{}", "false", "0", r#""default""#, r#""default-service""#];
 /// The object in which a database connection reports most of its fields.
@@ -67,6 +72,38 @@ pub fn warnings_among(sent: &Fields<'_>, kept: &serde_json::Value) -> Vec<String
     let Ok(kept) = Fields::parse(json.as_bytes()) else { return Vec::new() };
     let nulls = sent.iter().map(|(name, _)| name).filter(|name| is_only_null(sent, name));
     nulls.filter_map(|name| Some(warning(name, stored(&kept, name)?))).collect()
+}
+
+/// Warns of the lists that are `null` in a write, and have lost entries between the JSON of its record before and after
+/// it. Only a writer who `can_read` the record is told which.
+#[must_use]
+pub fn removal_warnings(sent: &Fields<'_>, [before, after]: [&[u8]; 2], can_read: bool) -> Vec<String> {
+    let (Ok(before), Ok(after)) = (Fields::parse(before), Fields::parse(after)) else { return Vec::new() };
+    let entries = |record: &Fields<'_>, name: &str| -> Vec<String> {
+        stored(record, name).and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default()
+    };
+    let mut warned = Vec::new();
+    let mut warnings = Vec::new();
+    for (name, _) in sent.iter().filter(|(name, _)| sent.is_cleared(name) || is_only_null(sent, name)) {
+        let left = BTreeSet::from_iter(entries(&after, name));
+        let mut removed = entries(&before, name);
+        removed.retain(|entry| !left.contains(entry));
+        if !removed.is_empty() && !warned.contains(&name) {
+            warned.extend([name].into_iter().chain(other_spelling(name)));
+            warnings.push(removal_warning(name, &removed, can_read));
+        }
+    }
+    warnings
+}
+
+fn removal_warning(name: &str, removed: &[String], can_read: bool) -> String {
+    let count = if removed.len() == 1 { "1 entry".to_owned() } else { format!("{} entries", removed.len()) };
+    let list = removed.join(", ");
+    // Warnings are logged, and a statement for a database may contain a password.
+    let are_names =
+        list.len() <= NAMED_BYTES_MAX && !removed.iter().any(|entry| entry.contains(char::is_whitespace));
+    let list = if can_read && are_names { format!(": {list}") } else { String::new() };
+    format!("null removed {count} from {name}{list}. To keep a list as it is, leave its field out")
 }
 
 fn empty_value(kind: FieldKind) -> Option<&'static RawValue> {
@@ -136,6 +173,21 @@ mod tests {
             (r#"{"ttl": null}"#, None),
         ] {
             assert_eq!(sent(body).raw("token_policies").map(RawValue::get), expected, "{body}");
+        }
+    }
+
+    #[test]
+    fn warns_once_of_the_entries_that_null_removes() {
+        let records: [&[u8]; 2] = [br#"{"token_policies":["a","b","c"]}"#, br#"{"token_policies":["b"]}"#];
+        let nulls = sent(r#"{"token_policies": null, "policies": null}"#);
+        let advice = "To keep a list as it is, leave its field out";
+        for (can_read, list) in [(true, ": a, c"), (false, "")] {
+            let expected = format!("null removed 2 entries from token_policies{list}. {advice}");
+            assert_eq!(removal_warnings(&nulls, records, can_read), [expected]);
+        }
+        assert!(removal_warnings(&nulls, [records[1], records[1]], true).is_empty());
+        for body in [r#"{"token_policies": []}"#, r#"{"token_policies": null, "policies": "b"}"#, "{}"] {
+            assert!(removal_warnings(&sent(body), records, true).is_empty(), "{body}");
         }
     }
 

@@ -11,7 +11,7 @@ use crate::journal::Fingerprint;
 pub(crate) type Fields = Map<String, Value>;
 
 /// The fields that a server omits from a response while they are unset.
-const OMITTED_WHILE_UNSET: [&str; 11] = [
+const OMITTED_WHILE_UNSET: [&str; 12] = [
     "allow_slashes_in_identity_templates",
     "allowed_managed_keys",
     "allowed_redirect_uris",
@@ -23,6 +23,7 @@ const OMITTED_WHILE_UNSET: [&str; 11] = [
     "listing_visibility",
     "oidc_scopes",
     "passthrough_request_headers",
+    "refuse_merge_requests",
 ];
 
 /// The fields that a server returns as a duration in Go's format.

@@ -136,7 +136,8 @@ impl Engines {
         let handled = match is_kept(route, call.body) {
             true => Box::pin(self.handle_and_keep(&host, &request, call.path.trim_end_matches('/'))).await.0,
             false if route.effect == Effect::Change && fields.has_nulls() => {
-                Box::pin(self.handle_with_nulls(&host, &request)).await
+                let can_read = authorized.permit.as_ref().is_some_and(Permit::can_read);
+                Box::pin(self.handle_with_nulls(&host, &request, can_read)).await
             }
             false => self.handle(&host, &request).await,
         };

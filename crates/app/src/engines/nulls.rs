@@ -1,4 +1,4 @@
-//! Tells the writer of an engine's record which values its `null` fields have left in place.
+//! Tells the writer of an engine's record which values its `null` fields have left in place or removed.
 
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{Effect, Request, Response, Route, Verb, nulls};
@@ -7,6 +7,7 @@ use zeroize::Zeroizing;
 use super::Engines;
 use super::host::MountHost;
 use crate::error::AppError;
+use crate::state::replica::request::notify;
 
 impl Engines {
     /// Like [`Engines::handle`], with those warnings.
@@ -14,6 +15,7 @@ impl Engines {
         &self,
         host: &MountHost<'_>,
         request: &Request<'_>,
+        can_read: bool,
     ) -> Result<Response, AppError> {
         let before = record(host, request).await;
         let mut response = self.handle(host, request).await?;
@@ -22,6 +24,7 @@ impl Engines {
         if let Some(after) = record(host, request).await {
             let records = [before.as_slice(), after.as_slice()];
             response.warnings.extend(nulls::kept_warnings(request.fields, request.route.fields, records));
+            nulls::removal_warnings(request.fields, records, can_read).into_iter().for_each(notify);
         }
         Ok(response)
     }

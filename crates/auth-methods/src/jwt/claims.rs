@@ -49,7 +49,9 @@ pub(super) enum ClaimRefusal {
     SubjectMismatch,
     #[error("claim {0:?} does not match the role's bound_claims")]
     Bound(String),
-    #[error("claim \"pipeline_source\" names a merge request, and the role is for a branch or tag")]
+    #[error(
+        "claim \"pipeline_source\" names a merge request, and the role is for a branch or tag; see its field refuse_merge_requests"
+    )]
     MergeRequest,
     #[error("user claim {0:?} is missing, empty or not a scalar")]
     User(String),
@@ -112,7 +114,7 @@ pub(super) fn validate(
             return Err(ClaimRefusal::Bound(name.clone()));
         }
     }
-    if is_for_gitlab_ref(role) && is_of_merge_request(claims) {
+    if role.refuses_merge_requests() && is_of_merge_request(claims) {
         return Err(ClaimRefusal::MergeRequest);
     }
     let name = user(role, claims).ok_or_else(|| ClaimRefusal::User(role.user_claim.clone()))?;
@@ -130,13 +132,6 @@ pub(super) fn validate(
         }
     }
     Ok(Subject { name, metadata: metadata.collect(), groups: groups.unwrap_or_default() })
-}
-
-/// Whether the role is as guided setup writes it for a branch or tag at GitLab, also in earlier releases. A merge request
-/// from that branch has the same four claims, and `bound_claims` cannot exclude a value.
-fn is_for_gitlab_ref(role: &JwtRole) -> bool {
-    let bound = role.bound_claims.keys().map(String::as_str);
-    role.user_claim == "sub" && bound.eq(["project_path", "ref", "ref_protected", "ref_type"])
 }
 
 fn is_of_merge_request(claims: &Claims) -> bool {

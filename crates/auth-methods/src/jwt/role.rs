@@ -10,7 +10,7 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::FieldKind::Choice;
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{EngineError, Field, FieldKind, Input, Inputs};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::bound_claims::BoundClaims;
@@ -61,8 +61,35 @@ stored_inputs! {
         /// Refuses a token that lacks the groups claim.
         #[serde(skip_serializing_if = "Option::is_none")]
         groups_claim_required: Option<bool> as row.token.inert => api_only since(14),
+        /// Refuses the jobs of GitLab's merge requests. With auto, only a role with user_claim sub that binds exactly
+        /// project_path, ref, ref_type and ref_protected does.
+        #[serde(skip_serializing_if = "Switch::is_automatic")]
+        refuse_merge_requests: Switch = "auto" as row.token.inert => labeled("Refuse merge requests")
+            choice_labels(&["Automatic", "Yes", "No"]) since(JwtRole::MERGE_REQUESTS_SINCE),
         /// The tolerance for the token's times.
         clock_skew_leeway: Leeway as row.clock_skew => api_only,
+    }
+}
+
+/// On, off, or left to the rest of the role.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Switch(Option<bool>);
+
+impl Switch {
+    fn is_automatic(&self) -> bool {
+        self.0.is_none()
+    }
+}
+
+impl Input for Switch {
+    const KIND: FieldKind = Choice(&["auto", "true", "false"]);
+
+    fn read(fields: &Fields<'_>, field: &Field) -> Result<Option<Self>, EngineError> {
+        Ok(match fields.text(field.name)?.as_deref() {
+            None => None,
+            Some("" | "auto") => Some(Switch(None)),
+            Some(_) => Some(Switch(fields.flag(field.name)?)),
+        })
     }
 }
 
@@ -101,8 +128,12 @@ impl Slot<Leeway> for Option<Seconds> {
 }
 
 pub(super) fn response(role: JwtRole) -> Value {
+    let mut fields = RoleFields::load(&role);
+    if role.refuses_merge_requests() {
+        fields.refuse_merge_requests = Switch(Some(true));
+    }
     merged([
-        json!(RoleFields::load(&role)),
+        json!(fields),
         json!(TokenFields::new(&role.token)),
         inert::values(INERT, role.inert.as_ref()).into(),
         // A maximum authentication age is rejected.

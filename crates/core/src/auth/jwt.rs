@@ -99,6 +99,31 @@ pub struct JwtRole {
 }
 
 impl JwtRole {
+    /// The field, among the token's inert ones, that turns [`JwtRole::refuses_merge_requests`] on or off.
+    pub const MERGE_REQUESTS_FIELD: &str = "refuse_merge_requests";
+    /// The feature level from which nodes obey that field.
+    pub const MERGE_REQUESTS_SINCE: u32 = 18;
+
+    /// Whether the role refuses the jobs of GitLab's merge requests.
+    #[must_use]
+    pub fn refuses_merge_requests(&self) -> bool {
+        self.merge_requests_field().unwrap_or_else(|| self.is_for_gitlab_ref())
+    }
+
+    /// Returns `None` if the role's claims decide.
+    #[must_use]
+    pub fn merge_requests_field(&self) -> Option<bool> {
+        Some(self.token.inert.as_ref()?.get(Self::MERGE_REQUESTS_FIELD)? == "true")
+    }
+
+    /// Whether the role is as guided setup writes it for a branch or tag at GitLab, also in earlier releases. A merge
+    /// request from that branch has the same four claims, and `bound_claims` cannot exclude a value.
+    #[must_use]
+    pub fn is_for_gitlab_ref(&self) -> bool {
+        let bound = self.bound_claims.keys().map(String::as_str);
+        self.user_claim == "sub" && bound.eq(["project_path", "ref", "ref_protected", "ref_type"])
+    }
+
     /// Whether the role binds a subject, audience or claim. An unbound role would accept any JWT from the issuer.
     #[must_use]
     pub fn has_bindings(&self) -> bool {

@@ -158,7 +158,10 @@ impl Identities {
     }
 }
 
-fn details(reader: &IdentityReader<'_>, stored: StoredIdentity) -> Result<IdentityDetails, AppError> {
+pub(super) fn details(
+    reader: &IdentityReader<'_>,
+    stored: StoredIdentity,
+) -> Result<IdentityDetails, AppError> {
     let mut identity = stored.identity;
     identity.groups = reader.existing_groups(&identity.groups)?;
     let mut inherited_groups = BTreeSet::new();

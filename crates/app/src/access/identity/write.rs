@@ -11,6 +11,7 @@ use hyperion_vault_core::service_token::TokenMetadata;
 use hyperion_vault_core::state::table::meta;
 
 use super::draft::Draft;
+use super::listing::{IdentityDetails, details};
 use super::members::{self, Members};
 use super::{Identities, IdentityReader, invalid};
 use crate::access::roles::assignment::check_constraints;
@@ -85,16 +86,27 @@ impl Identities {
         Ok(IdentityReader::new(&view, &self.grants).select(target.kind, &input.selector(target))?.is_some())
     }
 
-    /// Whether a write addresses a disabled entity.
-    pub fn is_write_to_disabled(
+    /// Returns the record that a write would update.
+    pub fn addressed(
         &self,
         permit: &Permit<call::WriteIdentity>,
         input: &IdentityInput,
-    ) -> Result<bool, AppError> {
+    ) -> Result<Option<IdentityDetails>, AppError> {
         let view = self.replica.view();
         let target = permit.target();
-        let found = IdentityReader::new(&view, &self.grants).select(target.kind, &input.selector(target))?;
-        Ok(found.is_some_and(|found| found.identity.is_disabled))
+        let reader = IdentityReader::new(&view, &self.grants);
+        reader.select(target.kind, &input.selector(target))?.map(|found| details(&reader, found)).transpose()
+    }
+
+    /// Returns what a write has made of the record that it [addressed](Identities::addressed).
+    pub fn read_again(
+        &self,
+        _: &Permit<call::WriteIdentity>,
+        before: &IdentityDetails,
+    ) -> Result<Option<IdentityDetails>, AppError> {
+        let view = self.replica.view();
+        let reader = IdentityReader::new(&view, &self.grants);
+        reader.get(before.identity.kind, before.identity.id)?.map(|found| details(&reader, found)).transpose()
     }
 
     /// Creates or updates an entity or group. The change applies to existing tokens immediately.

@@ -125,7 +125,7 @@ impl Logins {
         Ok(())
     }
 
-    /// Calls the route's handler, and warns of the values that a `null` has left in place.
+    /// Calls the route's handler, and warns of the values that a `null` has left in place or removed.
     async fn run_route(
         &self,
         (method, mounted): (&dyn Method, &MountedAuthMethod),
@@ -140,11 +140,11 @@ impl Logins {
         if let Some(before) = before
             && let Some(after) = self.record_for_nulls((method, mounted), &mut request).await
         {
-            target.warnings.extend(nulls::kept_warnings(
-                fields,
-                declared,
-                [before.as_slice(), after.as_slice()],
-            ));
+            let records = [before.as_slice(), after.as_slice()];
+            target.warnings.extend(nulls::kept_warnings(fields, declared, records));
+            nulls::removal_warnings(fields, records, target.permit.can_read())
+                .into_iter()
+                .for_each(request::notify);
         }
         Ok(response)
     }
@@ -184,7 +184,10 @@ impl Logins {
         if !write.fields.has_nulls() || !matches!(write.route.purpose, Purpose::Setting(_)) {
             return None;
         }
-        let route = method.declaration().route(Verb::Read, write.route.pattern)?;
+        let read = |pattern| method.declaration().route(Verb::Read, pattern);
+        // A user's policies have a path of their own, which cannot be read.
+        let route =
+            read(write.route.pattern).or_else(|| read(write.route.pattern.strip_suffix("/policies")?))?;
         let fields = &Fields::parse(&[]).ok()?;
         let target = &mut *write.target;
         let mut read = Request { route, name: write.name, fields, is_form: false, host: write.host, target };

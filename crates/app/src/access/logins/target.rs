@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use super::{Logins, Mode};
 use crate::access::admin_logins::changed_trust;
 use crate::error::AppError;
+use crate::state::replica::request;
 
 /// Clients repeat the path parameter under these names, and handlers discard them.
 const REPEATED: [&str; 4] = ["account_id", "name", "role", "role_name"];
@@ -149,6 +150,7 @@ impl RouteTarget<'_> {
         }
         let clears_policies = self.fields.is_cleared("token_policies") || self.fields.is_cleared("policies");
         let warning = Mutex::new(None);
+        let notice = Mutex::new(None);
         let change = |old: Option<ClusterSetting>| {
             if let (Mode::Create { conflict }, Some(_)) = (mode, &old) {
                 return Err(AppError::Conflict(conflict.to_owned()));
@@ -156,7 +158,9 @@ impl RouteTarget<'_> {
             let fallback = logins
                 .next_fallback(old.as_ref().and_then(ClusterSetting::fallback), at_source == Some(true))?;
             let former = old.as_ref().filter(|_| clears_policies).cloned();
+            let refused = old.as_ref().and_then(implied_refusal);
             let mut new = change(old)?;
+            *notice.lock() = merge_request_notice(refused, &new);
             if let Some(former) = former {
                 *warning.lock() = logins.keep_restricting_policies((mount, name), former, &mut new)?;
             }
@@ -169,7 +173,28 @@ impl RouteTarget<'_> {
         };
         self.logins.settings.change_row(&self.permit, self.key, self.audit, change).await?;
         self.warnings.extend(warning.into_inner());
+        notice.into_inner().into_iter().for_each(request::notify);
         Ok(())
+    }
+}
+
+/// Whether a JWT role refuses merge requests, if only its claims decide that.
+fn implied_refusal(setting: &ClusterSetting) -> Option<bool> {
+    let ClusterSetting::JwtRole(role) = setting else { return None };
+    role.merge_requests_field().is_none().then(|| role.is_for_gitlab_ref())
+}
+
+fn merge_request_notice(refused_before: Option<bool>, new: &ClusterSetting) -> Option<&'static str> {
+    match (refused_before?, implied_refusal(new)?) {
+        (true, false) => Some(
+            "this role no longer refuses GitLab's merge requests, because its claims have changed; to refuse them, set \
+             refuse_merge_requests=true",
+        ),
+        (false, true) => Some(
+            "this role now refuses GitLab's merge requests, because it binds exactly the four claims of a branch; to \
+             admit them, set refuse_merge_requests=false",
+        ),
+        (true, true) | (false, false) => None,
     }
 }
 

@@ -70,7 +70,8 @@ fn of_logins(token: &TokenSettings, conditions: impl Encode<()>) -> Vec<Item> {
 
 fn of_jwt_role(role: &JwtRole) -> Vec<Item> {
     let bound = (&role.bound_audiences, &role.bound_subject, &role.bound_claims, role.bound_claims_are_globs);
-    of_logins(&role.token, (bound, role.is_interactive, &role.user_claim, &role.groups_claim))
+    let claims = (&role.user_claim, &role.groups_claim, role.refuses_merge_requests());
+    of_logins(&role.token, (bound, role.is_interactive, claims))
 }
 
 fn of_certificate_role(role: &CertificateRole) -> Vec<Item> {

@@ -77,7 +77,13 @@ fn input(field: &Field, stored: Option<&Value>) -> Input {
         FieldKind::Choice(values) => {
             let labels = if field.form.choice_labels.is_empty() { values } else { field.form.choice_labels };
             let options = Vec::from_iter(values.iter().copied().zip(labels.iter().copied()));
-            Input::select(key, "", &options, value.as_str().or(values.first().copied()).unwrap_or_default())
+            let stored = texts(value).pop();
+            Input::select(
+                key,
+                "",
+                &options,
+                stored.as_deref().or(values.first().copied()).unwrap_or_default(),
+            )
         }
         _ => Input::text(key, "", text),
     };
