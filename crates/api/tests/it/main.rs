@@ -15,6 +15,8 @@ mod program_of_a0a28ef;
 mod program_of_a63a323;
 #[path = "../released/a866e8d.rs"]
 mod program_of_a866e8d;
+#[path = "../released/d2473c4.rs"]
+mod program_of_d2473c4;
 
 #[tokio::test]
 async fn a63a323_program_reports_unreachable_server() {
@@ -44,4 +46,9 @@ async fn release_a866e8d_program_reports_unreachable_server() {
 #[tokio::test]
 async fn release_a0a28ef_program_reports_unreachable_server() {
     program_of_a0a28ef::expect_unreachable().await;
+}
+
+#[tokio::test]
+async fn release_d2473c4_program_reports_unreachable_server() {
+    program_of_d2473c4::expect_unreachable().await;
 }

@@ -5,6 +5,7 @@ mod api;
 mod branch_keys;
 mod conversion;
 mod database;
+mod depot;
 mod exchange;
 mod fixed_address;
 mod issued;
@@ -24,6 +25,8 @@ mod program_of_a0a28ef;
 mod program_of_a63a323;
 #[path = "../../../api/tests/released/a866e8d.rs"]
 mod program_of_a866e8d;
+#[path = "../../../api/tests/released/d2473c4.rs"]
+mod program_of_d2473c4;
 mod recovery;
 mod rewound;
 mod server_init;
@@ -154,6 +157,7 @@ async fn run_programs(vault: &Vault) {
     program_of_a866e8d::run(&address, ADMIN).await;
     let receiver = Receiver::start();
     program_of_a0a28ef::run(&address, ADMIN, &receiver.url()).await;
+    program_of_d2473c4::run(&address, ADMIN).await;
 }
 
 fn is_read_of_value(exchange: &Exchange) -> bool {

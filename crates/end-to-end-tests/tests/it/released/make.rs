@@ -4,6 +4,7 @@ mod access;
 mod content;
 mod credentials;
 mod database;
+mod depot;
 mod history;
 mod identity;
 mod issued;

@@ -111,13 +111,27 @@ pub(super) async fn assert_joins_and_rebuilds(release: &Path, manifest: &Manifes
     move_home(&first.server, manifest.home.as_ref().unwrap());
     first.start().await;
     let has_record = first.server.data_dir().join("data/vault.kit").exists();
-    assert_eq!(first.run("status --json").contains("kit_unknown"), !has_record);
+    let has_moved = first.server.data_dir().join("tls.crt").exists();
+    let status = first.run("status --json");
+    assert_eq!(status.contains("kit_unknown"), !has_record);
+    assert_eq!(status.contains("kit_outdated"), has_moved);
+    if has_moved {
+        // Every other command trusts only the former CA.
+        expect_code(&first.cli("role list").env("VAULT_CACERT", "data/tls.crt").output().unwrap(), 0, "");
+    }
     // Writing a new kit reads the release's `init.json`.
     first.copy_from(release, KIT);
     first.run(&format!("server init --dir data --identity {KIT} --save-kit new-kit.txt"));
     assert!(!first.run("status --json").contains("kit_"));
-    assert_joins(release, &first, Machine::new(manifest, SECOND_HOST, &offset)).await;
+    let mut second = Machine::new(manifest, SECOND_HOST, &offset);
+    assert_joins(release, &first, &mut second).await;
     first.server.kill();
+    if has_moved {
+        // The trial start needs the second node's vote.
+        first.run("server init --yes --dir data --change --tls private-ca");
+        assert_eq!(first.ca(), second.ca());
+    }
+    second.server.kill();
 
     let mut rebuilt = Machine::new(manifest, FIRST_HOST, &offset);
     rebuilt.copy_from(release, KIT);
@@ -129,7 +143,7 @@ pub(super) async fn assert_joins_and_rebuilds(release: &Path, manifest: &Manifes
     assert_eq!(rebuilt.ca(), first.ca());
 }
 
-async fn assert_joins(release: &Path, first: &Machine, mut second: Machine) {
+async fn assert_joins(release: &Path, first: &Machine, second: &mut Machine) {
     second.copy_from(release, JOIN_FILE);
     second.init(&format!("--join {JOIN_FILE}"));
     second.start().await;

@@ -19,7 +19,7 @@ use sha2::Sha256;
 use super::exchange::Exchange;
 use super::fixed_address::Relay;
 use super::stored::{Manifest, ready, recordings, unpack};
-use super::{assert_audit_log_intact, assert_reads_replay};
+use super::{assert_audit_log_intact, assert_reads_replay, depot};
 use crate::backup::restore;
 use crate::engines::identity_tokens::{is_active, issue};
 use crate::engines::{send, wait_until};
@@ -49,6 +49,8 @@ pub(super) struct Team {
     /// The lease of the only IAM user that the vault created.
     pub(super) aws_lease: String,
     pub(super) iam_users: BTreeMap<String, BTreeSet<(String, String)>>,
+    /// The login of a pull request's job. Absent for releases without the project [`depot`].
+    pub(super) preview_login: Option<Value>,
 }
 
 /// A webhook receiver and an AWS account, at the addresses that the vault has stored.
@@ -103,7 +105,7 @@ pub(super) async fn assert_continues(release: &Path, manifest: &Manifest) {
     assert_delivers(&services.receiver, team).await;
     assert_invitation_opens(&vault, &team.invitation_code).await;
     assert_renews_and_revokes(&vault, &services.aws, &team.aws_lease).await;
-    assert_usable(manifest, &vault, &services).await;
+    assert_usable(manifest, &vault, &services, false).await;
     assert_eq!(assert_offboards(&vault).await["gaps"], json!([]));
     assert_archive_continues(&vault).await;
 }
@@ -123,6 +125,7 @@ pub(super) async fn assert_restores(release: &Path, mut manifest: Manifest) {
     manifest
         .exchanges
         .retain(|exchange| exchange.path != "/v1/admin/problems" && exchange.token.as_deref() != Some("ci"));
+    manifest.exchanges.retain(|exchange| !depot::CHANGED_BY_RESTORE.contains(&exchange.path.as_str()));
     for lookup in manifest.exchanges.iter_mut().filter(|exchange| exchange.path.starts_with(LEASE_LOOKUP)) {
         expect_ended_lease(&vault, lookup).await;
     }
@@ -130,7 +133,7 @@ pub(super) async fn assert_restores(release: &Path, mut manifest: Manifest) {
     assert_eq!(services.aws.iam().issued_users().len(), 1);
     send(&vault, ADMIN, "PUT sys/leases/resume", Value::Null, 204).await;
     wait_until("the IAM user is deleted", async || services.aws.iam().issued_users().is_empty()).await;
-    assert_usable(&manifest, &vault, &services).await;
+    assert_usable(&manifest, &vault, &services, true).await;
     assert_offboards(&vault).await;
 }
 
@@ -153,8 +156,11 @@ async fn log_in(vault: &Vault, name: &str) -> Value {
     expect(login.json(&json!({"password": PASSWORD})), 200).await["auth"].take()
 }
 
-async fn assert_usable(manifest: &Manifest, vault: &Vault, services: &Services) {
+async fn assert_usable(manifest: &Manifest, vault: &Vault, services: &Services, is_restored: bool) {
     let team = manifest.team.as_ref().unwrap();
+    if let Some(login) = &team.preview_login {
+        depot::assert_usable(vault, &manifest.tokens, login, is_restored).await;
+    }
     assert_owner_manages(vault, &manifest.tokens).await;
     assert_identity_tokens_verify(vault, &team.identity_tokens, &manifest.tokens["alan"]).await;
     assert_signs(vault, &services.receiver, &team.webhook_key).await;

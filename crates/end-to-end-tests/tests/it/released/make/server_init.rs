@@ -1,4 +1,5 @@
 //! Records a node that `server init` set up, with its kit, a backup, and the join file of a node that has yet to join.
+//! The node then moves from its private CA to another issuer.
 
 use std::fs;
 use std::path::Path;
@@ -29,6 +30,9 @@ pub(super) async fn record(release: &Path) {
     machine.run(&format!("backup {BACKUP}"));
     machine.run(&format!("cluster add 2 {SECOND_HOST}:8300 --join-file {JOIN_FILE} --dir data"));
     assert_eq!(machine.server.terminate().code(), Some(0));
+    let own = rcgen::generate_simple_self_signed([FIRST_HOST.to_owned()]).unwrap();
+    fs::write(home.join("own.pem"), own.cert.pem() + &own.signing_key.serialize_pem()).unwrap();
+    machine.run("server init --yes --dir data --change --tls own --tls-cert own.pem --tls-key own.pem");
     pack(release, "init", &machine.server);
     for name in [KIT, BACKUP, JOIN_FILE] {
         fs::copy(home.join(name), release.join(name)).unwrap();

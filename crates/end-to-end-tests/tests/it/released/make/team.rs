@@ -7,7 +7,7 @@ use hyperion_vault_fixtures::wait::until;
 use serde_json::{Value, json};
 
 use super::script::{self, Script};
-use super::{manifest, time_in};
+use super::{depot, manifest, time_in};
 use crate::backup::backup;
 use crate::engines::{aws, identity_tokens, wait_until};
 use crate::jwt_issuer::JwtIssuer;
@@ -18,7 +18,7 @@ use crate::released::team::{
 };
 use crate::vault::ADMIN;
 
-const VAULT_URL: &str = "https://vault.example.com";
+pub(super) const VAULT_URL: &str = "https://vault.example.com";
 
 pub(super) async fn record(release: &Path) {
     let mut manifest = manifest(&[
@@ -55,9 +55,12 @@ pub(super) async fn record(release: &Path) {
 
 async fn fill(script: &mut Script<'_>, services: &Services) -> Team {
     let mut team = Team::default();
+    let issuer = JwtIssuer::generate();
+    depot::acknowledge_gap(script).await;
     add_people(script).await;
     add_project(script, &mut team).await;
-    add_ci_login(script).await;
+    add_ci_login(script, &issuer).await;
+    team.preview_login = Some(depot::fill(script, &issuer).await);
     read_and_replace(script).await;
     issue_identity_tokens(script, &mut team).await;
     lease_from_aws(script, services, &mut team).await;
@@ -104,8 +107,7 @@ async fn add_project(script: &mut Script<'_>, team: &mut Team) {
     script.probe_as("ada", "GET admin/projects/shop/access", Value::Null);
 }
 
-async fn add_ci_login(script: &mut Script<'_>) {
-    let issuer = JwtIssuer::generate();
+async fn add_ci_login(script: &mut Script<'_>, issuer: &JwtIssuer) {
     script.send("POST sys/auth/github", json!({"type": "jwt"})).await;
     let config = json!({"jwt_validation_pubkeys": [issuer.public_key_pem()], "jwt_supported_algs": "EdDSA"});
     script.send("POST auth/github/config", config).await;
@@ -180,6 +182,6 @@ async fn queue_notifications(script: &Script<'_>, services: &Services, team: &mu
     script.send("POST secrets", json!({"name": "watched/second", "kind": "manual", "value": "2"})).await;
 }
 
-fn text(value: &Value) -> String {
+pub(super) fn text(value: &Value) -> String {
     value.as_str().unwrap().to_owned()
 }
