@@ -4,6 +4,7 @@
 
 pub mod access;
 pub mod audit;
+pub mod audit_discard;
 pub mod audit_export;
 pub mod backup;
 pub mod browser_login;

@@ -169,7 +169,7 @@ impl ClusterBootstrap {
             Ok(None) => return Ok(()),
             Ok(Some(order)) => order,
             Err(error) => {
-                tracing::error!(file = %self.admin_recovery_file.display(), "failed to read the admin recovery file: {error}");
+                tracing::error!(own_files = true, file = %self.admin_recovery_file.display(), "failed to read the admin recovery file: {error}");
                 return Ok(());
             }
         };
@@ -178,7 +178,7 @@ impl ClusterBootstrap {
             .ok_or_else(|| AppError::internal("invalid built-in name for the recovery token"))?;
         if order.mac != Some(self.grants.mac(&mac_input)?) {
             let file = self.admin_recovery_file.display();
-            tracing::error!(%file, "ignoring an admin recovery file that is not signed with this cluster's key");
+            tracing::error!(own_files = true, %file, "ignoring an admin recovery file that is not signed with this cluster's key");
             return Ok(());
         }
         let command = Command::RecoverAdmin(order);

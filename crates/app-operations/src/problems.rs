@@ -5,6 +5,8 @@
 
 mod access;
 mod backups;
+mod disk_trend;
+mod disks;
 mod jobs;
 mod keys;
 mod list;
@@ -44,6 +46,7 @@ use tokio::time::{Instant, timeout};
 
 pub use self::access::{AccessProblems, QuotaProblems};
 pub use self::backups::BackupProblems;
+pub use self::disks::{DataDisk, Disks};
 pub use self::jobs::JobProblems;
 pub use self::keys::KeyProblems;
 use self::list::Gaps;
@@ -51,7 +54,7 @@ pub use self::list::{LISTED_PER_CODE_MAX, ProblemList};
 pub use self::members::{MemberProblems, SlowLinks};
 use self::memory::Memory;
 pub use self::monitor::ProblemMonitor;
-pub use self::node::{Machine, NodeProblems};
+pub use self::node::{FileErrors, Machine, NodeProblems};
 use self::report::Report;
 pub use self::rotations::RotationProblems;
 pub use self::settings::SharedSettings;

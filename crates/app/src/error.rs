@@ -22,10 +22,10 @@ pub const RETRY_AFTER: Seconds = Seconds::new(1);
 const CHANGE_UNCONFIRMED: &str = "the outcome is unknown: the cluster did not confirm the write, but may still apply \
     it; check the result before retrying, or retry with the same Idempotency-Key if you sent one";
 const NO_LEADER: &str = "the write was not applied: no leader is reachable; retry later or at another node";
-const DISK_FULL: &str = "the write was not applied: a required node's disk is nearly full; add disk space or permanently \
-    delete secrets";
-const AUDIT_DISK_FULL: &str =
-    "request rejected: the audit log's disk is nearly full; add disk space or permanently delete secrets";
+const DISK_FULL: &str = "the write was not applied: a required node's disk is nearly full; an admin finds the cause \
+    and the fix with `hyperion-vault status`";
+const AUDIT_DISK_FULL: &str = "request rejected: the audit log's disk is nearly full; an admin finds the cause and the \
+    fix with `hyperion-vault status`";
 
 /// Why a request's token was not accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

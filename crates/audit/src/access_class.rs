@@ -180,6 +180,7 @@ impl Action {
             | Action::AuditEnable
             | Action::AuditDisable
             | Action::AuditRecovered
+            | Action::AuditDiscard
             | Action::LockoutList
             | Action::LockoutLift
             | Action::ApiRead

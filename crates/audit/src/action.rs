@@ -279,6 +279,7 @@ string_enum! {
     AuditEnable = "audit.enable",
     AuditDisable = "audit.disable",
     AuditRecovered = "audit.recovered",
+    AuditDiscard = "audit.discard",
     LockoutList = "lockout.list",
     LockoutLift = "lockout.lift",
     ApiRead = "api.read",

@@ -14,7 +14,9 @@ use super::segment::Files;
 /// Performs blocking I/O. Safe to call while the log is being written.
 pub fn contains_head(active: &Path, head: &Head, first_seq_max: u64) -> io::Result<bool> {
     let Files { segments, newest } = Files::of(active)?;
-    let first_seq = match (segments.first(), &newest) {
+    // An emptied segment has no first record. Its loss shows in the later start of the next file.
+    let oldest = segments.iter().find(|segment| !segment.path.metadata().is_ok_and(|found| found.len() == 0));
+    let first_seq = match (oldest, &newest) {
         (Some(oldest), _) => first_seq(&File::open(&oldest.path)?)?,
         (None, Some(newest)) => first_seq(newest)?,
         (None, None) => None,

@@ -109,7 +109,7 @@ impl ClosedSegment {
     }
 }
 
-fn last_record(file: &File) -> io::Result<Option<Record>> {
+pub(super) fn last_record(file: &File) -> io::Result<Option<Record>> {
     let mut lines = BackwardLines::new(file, file.metadata()?.len());
     while let Some(line) = lines.next()? {
         if let Line::Complete(line) = line

@@ -34,6 +34,8 @@ pub struct AuditConfig {
     pub is_forwarded: bool,
     /// Whether closed segments are archived. If so, deleting a segment also waits until every archive has it.
     pub is_archived: bool,
+    /// Whether a node that is short of disk space deletes the segments that wait for an archive.
+    pub discards_unarchived: bool,
     /// How long records must be kept, on the disk or in an archive. It does not lift `segments_max`.
     pub retention_days: Option<u64>,
     /// Whether this process writes to audit devices.
@@ -56,6 +58,7 @@ impl AuditConfig {
             is_anchored: false,
             is_forwarded: false,
             is_archived: false,
+            discards_unarchived: false,
             retention_days: None,
             runs_devices: true,
             device_directory: None,

@@ -28,10 +28,23 @@ pub(super) trait Disk: Send + Sync + 'static {
     }
 }
 
+#[derive(Clone, Copy)]
 pub(super) struct Space {
     /// Zero if the file system reports no size.
     pub(super) total_bytes: u64,
     pub(super) free_bytes: u64,
+}
+
+impl Space {
+    /// With less free space, expired segments are deleted early. It lies above the reserve of the data, which usually
+    /// shares the disk, and on a large disk above what a backup needs.
+    pub(super) fn wanted_bytes(self) -> u64 {
+        (self.total_bytes / 10).clamp(48 << 20, 1 << 30)
+    }
+
+    pub(super) fn is_short(self) -> bool {
+        self.free_bytes < self.wanted_bytes()
+    }
 }
 
 /// The real file system.

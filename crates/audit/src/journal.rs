@@ -12,7 +12,7 @@
 //! new file and synced before the next acknowledgement. Appends fail until this succeeds. In `always` mode, the batch
 //! whose sync failed is rejected.
 //!
-//! **An externally moved or resized file** indicates a log rotation tool or an intruder. Logging continues in a new
+//! **An externally moved, replaced or resized file** indicates a log rotation tool or an intruder. Logging continues in a new
 //! file that starts with a recovery record. That record is written without waiting for a request, so that a restart can
 //! find the chain's head. Verification reports any missing records.
 
@@ -67,10 +67,10 @@ impl Active {
 }
 
 pub(super) struct Journal {
-    config: AuditConfig,
+    pub(super) config: AuditConfig,
     disk: Arc<dyn Disk>,
     syncer: Syncer,
-    retention: Retention,
+    pub(super) retention: Retention,
     /// `None` between rotating a file and creating the next one.
     active: Option<Active>,
     /// Accepted lines that are not yet known to be synced, oldest first.
@@ -174,20 +174,25 @@ impl Journal {
         if active.is_at(&self.config.path).map_err(AuditError::at(Step::Write))? {
             return Ok(false);
         }
-        tracing::error!(path = %self.config.path.display(), "audit log file was moved or modified by another process");
-        let is_same_file = |on_disk: fs::Metadata, opened: fs::Metadata| {
-            (on_disk.dev(), on_disk.ino()) == (opened.dev(), opened.ino())
-        };
+        let first_seq = active.first_seq;
+        // A rotation that failed after its rename leaves the file under its new name.
+        let is_rotated = active.is_at(&Segment::new(&self.config.path, first_seq).path).unwrap_or(false);
         let opened = active.file.metadata().map_err(AuditError::at(Step::Write))?;
-        let is_in_place = fs::metadata(&self.config.path).is_ok_and(|on_disk| is_same_file(on_disk, opened));
+        // Whatever is at the path now is evidence, and must make way for the new file.
+        let is_kept = fs::metadata(&self.config.path).is_ok_and(|on_disk| {
+            let is_same_file = (on_disk.dev(), on_disk.ino()) == (opened.dev(), opened.ino());
+            is_same_file || (on_disk.is_file() && on_disk.len() > 0 && active.len > 0)
+        });
         self.flush()?;
         self.unsynced.clear();
         self.in_file = 0;
-        if is_in_place {
+        if is_kept || is_rotated {
             self.rotate()?;
+        } else {
+            self.retention.end(first_seq);
+            self.active = None;
         }
-        self.active = None;
-        Ok(true)
+        Ok(!is_rotated)
     }
 
     /// Rotates the file if it is full, and syncs if too much data is pending.
@@ -213,6 +218,7 @@ impl Journal {
             _ => self.disk.rename(path, &Segment::new(path, active.first_seq).path),
         };
         moved.map_err(AuditError::at(Step::Rotate))?;
+        self.retention.end(active.first_seq);
         self.active = None;
         Ok(())
     }

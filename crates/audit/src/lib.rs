@@ -14,7 +14,7 @@
 //! | `queue.rs` | the writer's job queue |
 //! | `writer.rs` | writer thread and group commit |
 //! | `journal.rs`, `syncer.rs`, `disk.rs` | writing, syncing, rotation and failure handling |
-//! | `retention.rs` | deletion of old segments |
+//! | `retention.rs`, `discard.rs` | deletion of old segments, and of those that an archive lacks |
 //! | `recovery.rs` | crash recovery at startup |
 //! | `segment.rs`, `lines.rs` | file naming and line readers |
 //! | `query.rs`, `prefilter.rs`, `seek.rs` | paginated queries |
@@ -39,6 +39,7 @@ mod config;
 mod context;
 mod devices;
 mod digest;
+mod discard;
 mod disk;
 mod error;
 mod export;
@@ -79,6 +80,7 @@ pub use config::{AuditConfig, AuditSync, SEGMENT_BYTES_MAX_DEFAULT, SEGMENTS_MAX
 pub use context::{AuditContext, Completion};
 pub use devices::DeviceFault;
 pub use digest::{Backlog, Digest, DigestEntry};
+pub use discard::{Discarded, find_discards};
 pub use error::{AuditError, AuditOpenError, LineError, Step};
 pub use export::{Enclosure, LinePage};
 pub use log::{Appended, AuditLog, AuditStats};
@@ -89,5 +91,6 @@ pub use record::{
     PassRecord, Record, SourceRecord,
 };
 pub use replay::Replayed;
+pub use retention::DiskUse;
 pub use rights::{RightsItem, RightsRecord};
 pub use verify::{ArchiveVerifier, Damage, Summary, VerifyError, verify};

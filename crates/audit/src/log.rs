@@ -1,7 +1,7 @@
 //! The public audit log handle.
 
 use std::borrow::Cow;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread;
@@ -19,12 +19,12 @@ use super::disk::{Disk, OsDisk, directory};
 use super::error::{AuditError, AuditOpenError};
 use super::journal::{Active, Journal};
 use super::query::{Page, Query, query};
-use super::queue::{Job, PendingRecord, Queue, queue};
+use super::queue::{Control, Job, PendingRecord, Queue, queue};
 use super::reach::{ArchiveState, Reach};
 use super::record::Event;
 use super::recovery::recover;
 use super::reserve::{ORDINARY_FLOOR_BYTES, Reserve};
-use super::retention::{Retention, RetentionMark};
+use super::retention::{DiskUse, Retention, RetentionMark};
 use super::shared::Shared;
 use super::stdout_copy::StdoutCopy;
 use super::syncer::Syncer;
@@ -60,7 +60,7 @@ pub struct AuditStats {
     pub sync_time: Duration,
     /// Failed write attempts. Each failure rejects an entire batch.
     pub failures: u64,
-    /// Number of times the log did not match its anchored head.
+    /// Number of times the log did not match its anchored head, or another process changed its files.
     pub breaks: u64,
     /// Number of times an anchored log was lost together with the node's data.
     pub lost_logs: u64,
@@ -77,7 +77,7 @@ pub struct AuditLog {
     measuring: Arc<Semaphore>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) devices: Mutex<Devices>,
-    queue: Queue,
+    pub(super) queue: Queue,
     queue_slot: Arc<Semaphore>,
     pub(super) shared: Arc<Shared>,
     #[cfg(feature = "simulation")]
@@ -141,9 +141,11 @@ impl AuditLog {
                 Cow::Owned(format!("truncated a partial line of {} bytes", recovered.truncated_bytes))
             }),
             counts: Vec::new(),
+            discards: Vec::new(),
             lock: recovered.lock,
         };
         writer.maintain();
+        writer.publish_space();
         let (queue, jobs) = queue();
         thread::Builder::new()
             .name("audit-writer".to_owned())
@@ -279,7 +281,7 @@ impl AuditLog {
     /// Writes the counts of refusals, syncs the log to disk and returns its head.
     pub async fn synced_head(&self) -> Result<Head, AuditError> {
         let (reply, receiver) = oneshot::channel();
-        drop(self.queue.put(Job::Sync(reply))?);
+        drop(self.queue.put(Job::Control(Control::Sync(reply)))?);
         receiver.await.map_err(|_| AuditError::Closed)?
     }
 
@@ -312,6 +314,12 @@ impl AuditLog {
         self.shared.retention_mark.has_released()
     }
 
+    /// Returns whether segments have expired since the last [`release`](Self::release).
+    #[must_use]
+    pub fn awaits_release(&self) -> bool {
+        self.shared.retention_mark.awaits_release()
+    }
+
     /// Returns the first sequence number of the active file. Earlier records are in closed segments.
     #[must_use]
     pub fn active_from(&self) -> u64 {
@@ -336,7 +344,7 @@ impl AuditLog {
             return Ok(());
         }
         let (reply, receiver) = oneshot::channel();
-        drop(self.queue.put(Job::Rotate(reply))?);
+        drop(self.queue.put(Job::Control(Control::Rotate(reply)))?);
         let last = receiver.await.map_err(|_| AuditError::Closed)??;
         while !mark.is_archived_before(last.seq.saturating_add(1)) {
             tokio::time::sleep(ARCHIVE_POLL_INTERVAL).await;
@@ -361,9 +369,21 @@ impl AuditLog {
         Ok(Reach { archives: self.shared.retention_mark.archives().clone(), ..reach })
     }
 
+    /// Returns how the log uses its disk, as of the last second. `None` for a log without files.
+    #[must_use]
+    pub fn disk_use(&self) -> Option<DiskUse> {
+        *self.shared.disk_use.lock()
+    }
+
     /// Counts a mismatch between the log and its anchored head.
     pub fn record_anchor_mismatch(&self) {
-        self.shared.record_anchor_mismatch();
+        self.shared.record_break(None);
+    }
+
+    /// Returns the file that another process changed, if that caused the last of the [breaks](AuditStats::breaks).
+    #[must_use]
+    pub fn changed_file(&self) -> Option<PathBuf> {
+        self.shared.changed_file.lock().clone()
     }
 
     /// Counts the loss of an anchored log together with the node's data.
@@ -374,7 +394,7 @@ impl AuditLog {
     /// Writes and syncs pending records, then closes the files. Later calls to [`append`](Self::append) fail.
     pub async fn close(&self) -> Result<(), AuditError> {
         let (reply, receiver) = oneshot::channel();
-        drop(self.queue.put(Job::Close(reply))?);
+        drop(self.queue.put(Job::Control(Control::Close(reply)))?);
         let closed = receiver.await.map_err(|_| AuditError::Closed)?;
         self.close_devices().await;
         closed

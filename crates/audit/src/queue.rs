@@ -4,6 +4,7 @@
 //! write. Waking the writer for each record would preempt the requests that are about to join the batch.
 
 use std::collections::VecDeque;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::chain::Head;
+use super::discard::Discarded;
 use super::error::AuditError;
 use super::log::Appended;
 use super::record::Event;
@@ -34,19 +36,28 @@ pub(super) struct PendingRecord {
 )]
 pub(super) enum Job {
     Append(PendingRecord),
+    Control(Control),
+}
+
+/// A job that runs alone, between two batches.
+pub(super) enum Control {
     /// Closes the active segment, and returns its last record.
     Rotate(oneshot::Sender<Result<Head, AuditError>>),
     /// Syncs the log and returns its head.
     Sync(oneshot::Sender<Result<Head, AuditError>>),
+    /// See [`AuditLog::discard`](super::AuditLog::discard).
+    Discard {
+        through: Option<u64>,
+        request_id: String,
+        reply: oneshot::Sender<io::Result<Option<Discarded>>>,
+    },
     Close(oneshot::Sender<Result<(), AuditError>>),
 }
 
 /// The writer's next unit of work.
 pub(super) enum Work {
     Group(Vec<PendingRecord>),
-    Rotate(oneshot::Sender<Result<Head, AuditError>>),
-    Sync(oneshot::Sender<Result<Head, AuditError>>),
-    Close(oneshot::Sender<Result<(), AuditError>>),
+    Control(Control),
     /// The log handle was dropped.
     Abandoned,
     /// No job arrived before the timeout.
@@ -147,9 +158,7 @@ impl State {
                     self.jobs.push_front(other);
                     break;
                 }
-                Some(Job::Rotate(reply)) => return self.update_due(Work::Rotate(reply)),
-                Some(Job::Sync(reply)) => return self.update_due(Work::Sync(reply)),
-                Some(Job::Close(reply)) => return self.update_due(Work::Close(reply)),
+                Some(Job::Control(control)) => return self.update_due(Work::Control(control)),
                 None if group.is_empty() => return Work::Abandoned,
                 None => break,
             }

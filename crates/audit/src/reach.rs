@@ -27,6 +27,8 @@ pub struct Reach {
     pub bytes: u64,
     /// `None` until the log is a day old or has filled a segment.
     pub bytes_per_day: Option<u64>,
+    /// The rate since the newest closed segment began, which follows a change of the traffic sooner.
+    pub latest_bytes_per_day: Option<u64>,
     /// How much the segment limit and the disk allow.
     pub capacity_bytes: u64,
     /// See [`AuditConfig::retention_days`].
@@ -68,8 +70,8 @@ impl Reach {
         let recent = files.get(files.partition_point(is_old).saturating_sub(1)..).unwrap_or_default();
         let span_ms = recent.iter().find_map(|file| start_of(file)).map(|(_, time)| now.ms_since(time));
         let span_ms = span_ms.filter(|span_ms| *span_ms >= DAY_MS || !segments.is_empty());
-        let per_day =
-            |span_ms: u64| u128::from(bytes_of(recent)) * u128::from(DAY_MS) / u128::from(span_ms.max(1));
+        let latest = files.get(files.len().saturating_sub(2)..).unwrap_or_default();
+        let latest_start = latest.iter().find_map(|file| start_of(file));
         let bytes = bytes_of(&files);
         let limit_bytes = match config.segments_max {
             0 => u64::MAX,
@@ -79,7 +81,8 @@ impl Reach {
             first_seq: oldest.map_or(1, |(seq, _)| seq),
             since: oldest.map(|(_, time)| time),
             bytes,
-            bytes_per_day: span_ms.map(|span_ms| u64::try_from(per_day(span_ms)).unwrap_or(u64::MAX)),
+            bytes_per_day: span_ms.map(|span_ms| per_day(recent, span_ms)),
+            latest_bytes_per_day: latest_start.map(|(_, time)| per_day(latest, now.ms_since(time))),
             capacity_bytes: limit_bytes.min(bytes.saturating_add(free_bytes)),
             retention_days: config.retention_days,
             archives: Vec::new(),
@@ -109,6 +112,11 @@ impl Reach {
 fn start_of(path: &Path) -> Option<(u64, Timestamp)> {
     let first = first_record(&open(path).ok()??).ok()??;
     Some((first.seq, first.time))
+}
+
+fn per_day(files: &[&Path], span_ms: u64) -> u64 {
+    let rate = u128::from(bytes_of(files)) * u128::from(DAY_MS) / u128::from(span_ms.max(1));
+    u64::try_from(rate).unwrap_or(u64::MAX)
 }
 
 fn bytes_of(files: &[&Path]) -> u64 {

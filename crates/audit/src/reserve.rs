@@ -8,7 +8,7 @@ use std::sync::Arc;
 use hyperion_vault_core::state::ReserveUse;
 use hyperion_vault_core::time::Timestamp;
 
-use crate::disk::Disk;
+use crate::disk::{Disk, Space};
 use crate::{Action, Actor, Event, Outcome, RightsRecord};
 
 /// The free space that a record must leave. The lower two are just below the floors of their commands.
@@ -67,27 +67,35 @@ pub(super) struct Reserve {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
     free_bytes: u64,
-    is_kept: bool,
+    /// Zero if it is unknown.
+    total_bytes: u64,
     measured_at: Timestamp,
 }
 
 impl Reserve {
     pub(super) fn new(disk: Arc<dyn Disk>, directory: PathBuf) -> Reserve {
-        Reserve { disk, directory, free_bytes: u64::MAX, is_kept: false, measured_at: Timestamp::EPOCH }
+        Reserve { disk, directory, free_bytes: u64::MAX, total_bytes: 0, measured_at: Timestamp::EPOCH }
     }
 
     /// Updates the estimate if it is old, and returns it. It is `u64::MAX` if the free space is unknown.
     pub(super) fn measure(&mut self, now: Timestamp) -> u64 {
         if now.as_unix_ms().abs_diff(self.measured_at.as_unix_ms()) >= MEASURE_INTERVAL_MS {
             let space = self.disk.space(&self.directory).ok().filter(|space| space.total_bytes > 0);
-            self.is_kept = space.as_ref().is_some_and(|space| space.total_bytes >= DISK_BYTES_MIN);
+            self.total_bytes = space.map_or(0, |space| space.total_bytes);
             (self.free_bytes, self.measured_at) = (space.map_or(u64::MAX, |space| space.free_bytes), now);
         }
         self.free_bytes
     }
 
+    /// Measures now, however recent the estimate is.
+    pub(super) fn space(&mut self, now: Timestamp) -> Space {
+        self.measured_at = Timestamp::EPOCH;
+        let free_bytes = self.measure(now);
+        Space { total_bytes: self.total_bytes, free_bytes }
+    }
+
     pub(super) fn is_below(&self, floor_bytes: u64) -> bool {
-        self.is_kept && self.free_bytes < floor_bytes
+        self.total_bytes >= DISK_BYTES_MIN && self.free_bytes < floor_bytes
     }
 
     /// Deducts a record from the estimate, unless less than `floor_bytes` is free.

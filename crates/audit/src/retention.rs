@@ -4,20 +4,23 @@
 //! retention. The log therefore publishes the boundary first ([`RetentionMark::from`]) and deletes segments after it
 //! has been anchored ([`RetentionMark::release`]).
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 
+use super::archive::last_record;
 use super::config::AuditConfig;
-use super::log::AuditLog;
+use super::discard::Discarded;
+use super::disk::Space;
+use super::query::first_record;
 use super::reach::ArchiveState;
-use super::segment::segments;
+use super::segment::{Segment, open, segments};
 
 /// Expired segments awaiting release may use this much space, or as much as the retained segments if that is more.
 /// Beyond that, the oldest is deleted anyway: a full disk causes an outage, while early deletion only raises an alert.
@@ -25,6 +28,23 @@ use super::segment::segments;
 const WAITING_BYTES: u64 = 64 << 20;
 /// The unit of `st_blocks`, in bytes.
 const BLOCK_BYTES: u64 = 512;
+/// Appends wait while segments are deleted, so a large backlog goes in steps of this size.
+const STEP_BYTES: u64 = 1 << 30;
+/// How many segments one check compares with their files. The next check continues after them.
+const CHECKED_SEGMENTS_MAX: usize = 256;
+
+/// How the log uses its disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DiskUse {
+    /// Zero if the file system reports no size.
+    pub total_bytes: u64,
+    pub free_bytes: u64,
+    pub log_bytes: u64,
+    /// The size at which the log stops growing. `None` if it has no limit, or an archive fails.
+    pub log_bytes_max: Option<u64>,
+    /// If the disk has little space, what [`AuditLog::discard`](super::AuditLog::discard) would delete to make room.
+    pub discardable: Option<Discarded>,
+}
 
 /// The retention boundary, shared with the anchoring and archiving workers.
 pub(super) struct RetentionMark {
@@ -48,6 +68,10 @@ impl RetentionMark {
 
     pub(super) fn has_released(&self) -> bool {
         self.released.load(Ordering::Acquire) > 0
+    }
+
+    pub(super) fn awaits_release(&self) -> bool {
+        self.has_released() && self.released.load(Ordering::Acquire) < self.from()
     }
 
     pub(super) fn active_from(&self) -> u64 {
@@ -77,6 +101,7 @@ impl RetentionMark {
 
 pub(super) struct Retention {
     active: PathBuf,
+    segment_bytes_max: u64,
     /// Number of segments to retain, or 0 to retain all of them.
     segments_max: usize,
     /// Maximum number of additional segments awaiting release.
@@ -85,6 +110,10 @@ pub(super) struct Retention {
     /// First sequence number of each file, oldest first, ending with the active file. Tracked in memory after startup,
     /// so that planting files in the directory cannot cause real segments to be deleted.
     files: VecDeque<u64>,
+    /// The length of each closed segment, by its first sequence number.
+    lengths: BTreeMap<u64, u64>,
+    /// Where the next check for changed segments begins.
+    check_from: u64,
     retention_mark: Arc<RetentionMark>,
 }
 
@@ -95,21 +124,43 @@ impl Retention {
         active_first_seq: Option<u64>,
         retention_mark: Arc<RetentionMark>,
     ) -> io::Result<Retention> {
-        let mut files = full_files(&config.path, config.segment_bytes_max)?;
-        files.extend(active_first_seq);
         let segments_max = config.segments_max as usize;
-        let waiting = WAITING_BYTES.checked_div(config.segment_bytes_max).unwrap_or(0);
-        let waiting_max = segments_max.max(usize::try_from(waiting).unwrap_or(usize::MAX));
-        let retention = Retention {
+        let mut retention = Retention {
             active: config.path.clone(),
+            segment_bytes_max: config.segment_bytes_max,
             segments_max,
-            waiting_max,
+            waiting_max: segments_max.max(segments_in(WAITING_BYTES, config.segment_bytes_max)),
             is_archived: config.is_archived,
-            files,
+            files: VecDeque::new(),
+            lengths: BTreeMap::new(),
+            check_from: 0,
             retention_mark,
         };
+        retention.scan()?;
+        retention.files.extend(active_first_seq);
         retention.publish_boundary();
         Ok(retention)
+    }
+
+    /// Adjacent files that would fit in one segment count as one, so that splitting files or adding empty ones cannot
+    /// trigger deletion.
+    fn scan(&mut self) -> io::Result<()> {
+        let mut bytes = 0_u64;
+        for segment in segments(&self.active)? {
+            let found = fs::metadata(&segment.path)?;
+            if found.len() == 0 {
+                continue;
+            }
+            self.lengths.insert(segment.first_seq, found.len());
+            // Do not count holes in sparse files.
+            let len = found.len().min(found.blocks().saturating_mul(BLOCK_BYTES));
+            bytes = bytes.saturating_add(len);
+            if self.files.is_empty() || bytes > self.segment_bytes_max {
+                self.files.push_back(segment.first_seq);
+                bytes = len;
+            }
+        }
+        Ok(())
     }
 
     /// Registers a new active file that starts at `first_seq`, and deletes expired segments.
@@ -121,10 +172,65 @@ impl Retention {
         self.publish_boundary();
     }
 
+    /// Registers what is left on the disk of the file that started at `first_seq`, to which nothing more is written.
+    pub(super) fn end(&mut self, first_seq: u64) {
+        match self.length_on_disk(first_seq) {
+            Some(0) => self.forget(first_seq),
+            Some(len) => self.lengths.extend([(first_seq, len)]),
+            None => {}
+        }
+    }
+
+    fn forget(&mut self, first_seq: u64) {
+        self.lengths.remove(&first_seq);
+        self.files.retain(|file| *file != first_seq);
+        // It may have counted as one with the files after it.
+        if let Some(oldest) = self.lengths.keys().next()
+            && self.files.front().is_none_or(|front| oldest < front)
+        {
+            self.files.push_front(*oldest);
+        }
+    }
+
+    /// Returns 0 for a missing file, and `None` if the disk does not say.
+    fn length_on_disk(&self, first_seq: u64) -> Option<u64> {
+        match fs::metadata(Segment::new(&self.active, first_seq).path) {
+            Ok(found) => Some(found.len()),
+            Err(error) => (error.kind() == io::ErrorKind::NotFound).then_some(0),
+        }
+    }
+
+    /// Returns a segment that has not expired, and that another process has removed or resized since the last check.
+    pub(super) fn find_changed(&mut self) -> Option<PathBuf> {
+        let mut unchecked = self.lengths.range(self.check_from..);
+        let changed: Vec<u64> = unchecked
+            .by_ref()
+            .take(CHECKED_SEGMENTS_MAX)
+            .filter(|(seq, len)| self.length_on_disk(**seq).is_some_and(|found| found != **len))
+            .map(|(seq, _)| *seq)
+            .collect();
+        self.check_from = unchecked.next().map_or(0, |(seq, _)| *seq);
+        let kept_from = self.retention_mark.from();
+        for seq in &changed {
+            self.end(*seq);
+            self.publish_boundary();
+        }
+        changed.into_iter().find(|seq| *seq >= kept_from).map(|seq| Segment::new(&self.active, seq).path)
+    }
+
     /// Returns the number of segments over the retention limit.
     fn excess(&self) -> usize {
         let full = self.files.len().saturating_sub(1);
         if self.segments_max == 0 { 0 } else { full.saturating_sub(self.segments_max) }
+    }
+
+    /// For each segment over the retention limit, oldest first, iterates over the first record after it.
+    fn ends_of_expired(&self) -> impl Iterator<Item = u64> {
+        self.files.iter().skip(1).take(self.excess()).copied()
+    }
+
+    fn awaits_archive(&self, end: u64) -> bool {
+        self.is_archived && !self.retention_mark.is_archived_before(end)
     }
 
     fn publish_boundary(&self) {
@@ -134,59 +240,90 @@ impl Retention {
         }
     }
 
+    /// Deletes expired segments without waiting for the next rotation, which a quiet node or a full disk never reaches.
+    /// One expired segment is normal between two rotations.
+    pub(super) fn remove_backlog(&mut self, space: Space) {
+        if self.retention_mark.has_released() && (self.excess() > 1 || space.is_short()) {
+            self.remove_old();
+        }
+    }
+
     /// Deletes expired segments. Failures only waste disk space, so they are logged and otherwise ignored.
     fn remove_old(&mut self) {
-        while let (Some(&next), excess @ 1..) = (self.files.get(1), self.excess()) {
-            let is_released = next <= self.retention_mark.released.load(Ordering::Relaxed);
-            let awaits_archive = self.is_archived && !self.retention_mark.is_archived_before(next);
-            if awaits_archive || (!is_released && excess <= self.waiting_max) {
-                return;
+        let released = self.retention_mark.released.load(Ordering::Acquire);
+        let overdue = self.excess().saturating_sub(self.waiting_max);
+        let step = self.ends_of_expired().take(segments_in(STEP_BYTES, self.segment_bytes_max).max(2));
+        let removable = step
+            .enumerate()
+            .take_while(|(index, end)| !self.awaits_archive(*end) && (*end <= released || *index < overdue));
+        let last = removable.last();
+        if let Some((_, end)) = last
+            && let Err(error) = self.remove_before(end)
+        {
+            tracing::warn!(%error, "failed to delete old audit log segments");
+        }
+    }
+
+    /// After a failure, the files that remain are deleted together with the next segment.
+    pub(super) fn remove_before(&mut self, seq: u64) -> io::Result<()> {
+        self.files.retain(|file| *file >= seq);
+        self.lengths = self.lengths.split_off(&seq);
+        let mut old = segments(&self.active)?.into_iter().take_while(|segment| segment.first_seq < seq);
+        old.try_for_each(|segment| match fs::remove_file(segment.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        })
+    }
+
+    /// Selects the oldest expired segments until they add up to `bytes`, but no record after `through`. Returns `None`
+    /// unless an archive lacks one of them.
+    pub(super) fn select_waiting(&self, bytes: u64, through: u64) -> Option<Discarded> {
+        let mut selected = 0_u64;
+        let first_seq = *self.files.front()?;
+        let mut end = first_seq;
+        for next in self.ends_of_expired() {
+            if selected >= bytes || next.saturating_sub(1) > through {
+                break;
             }
-            if let Err(error) = remove_before(&self.active, next) {
-                tracing::warn!(%error, "failed to delete old audit log segments");
-                return;
-            }
-            self.files.pop_front();
+            selected += self.lengths.range(end..next.max(end)).map(|(_, len)| len).sum::<u64>();
+            end = next;
+        }
+        if end == first_seq || !self.awaits_archive(end) {
+            return None;
+        }
+        let file = |seq: u64| open(&Segment::new(&self.active, seq).path).ok().flatten();
+        let last_file = self.lengths.range(..end).next_back().and_then(|(seq, _)| file(*seq));
+        Some(Discarded {
+            first_seq,
+            last_seq: end.saturating_sub(1),
+            since: file(first_seq).and_then(|file| Some(first_record(&file).ok()??.time)),
+            until: last_file.and_then(|file| Some(last_record(&file).ok()??.time)),
+            bytes: selected,
+        })
+    }
+
+    /// Selects what an admin should give up, which leaves some time to repair the archive.
+    pub(super) fn select_for_room(&self, space: Space) -> Option<Discarded> {
+        self.select_waiting((2 * space.wanted_bytes()).saturating_sub(space.free_bytes), u64::MAX)
+    }
+
+    pub(super) fn disk_use(&self, space: Space) -> DiskUse {
+        let is_failing = self.retention_mark.archives().iter().any(|archive| archive.error.is_some());
+        let active_bytes = fs::metadata(&self.active).map_or(0, |found| found.len());
+        // The active file and one expired segment come on top of the limit.
+        let log_bytes_max = self.segment_bytes_max.saturating_mul(self.segments_max as u64 + 2);
+        DiskUse {
+            total_bytes: space.total_bytes,
+            free_bytes: space.free_bytes,
+            log_bytes: self.lengths.values().fold(active_bytes, |sum, len| sum.saturating_add(*len)),
+            log_bytes_max: (self.segments_max > 0 && !is_failing).then_some(log_bytes_max),
+            discardable: self.select_for_room(space),
         }
     }
 }
 
-impl AuditLog {
-    /// Deletes the expired segments that every archive holds, without waiting for the next rotation, which a full disk
-    /// would prevent. Performs blocking I/O.
-    pub fn remove_archived(&self) -> io::Result<()> {
-        let mark = &self.shared.retention_mark;
-        let expired_before = mark.from().min(mark.released.load(Ordering::Acquire));
-        let mut starts = segments(self.path())?.into_iter().map(|segment| segment.first_seq);
-        let first_kept = starts.rfind(|seq| *seq <= expired_before && mark.is_archived_before(*seq));
-        first_kept.map_or(Ok(()), |seq| remove_before(self.path(), seq))
-    }
-}
-
-fn remove_before(active: &Path, seq: u64) -> io::Result<()> {
-    let mut old = segments(active)?.into_iter().take_while(|segment| segment.first_seq < seq);
-    old.try_for_each(|segment| match fs::remove_file(segment.path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed,
-    })
-}
-
-/// Returns the first sequence number of each segment, oldest first. Adjacent files that would fit in one segment count
-/// as one, so that splitting files or adding empty ones cannot trigger deletion.
-fn full_files(active: &Path, bytes_max: u64) -> io::Result<VecDeque<u64>> {
-    let mut files = VecDeque::new();
-    let mut bytes = 0_u64;
-    for segment in segments(active)? {
-        let found = fs::metadata(&segment.path)?;
-        // Do not count holes in sparse files.
-        let len = found.len().min(found.blocks().saturating_mul(BLOCK_BYTES));
-        bytes = bytes.saturating_add(len);
-        if files.is_empty() || bytes > bytes_max {
-            files.push_back(segment.first_seq);
-            bytes = len;
-        }
-    }
-    Ok(files)
+fn segments_in(bytes: u64, segment_bytes: u64) -> usize {
+    usize::try_from(bytes.checked_div(segment_bytes).unwrap_or(0)).unwrap_or(usize::MAX)
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! State shared between the writer thread and the log handle.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -9,10 +10,11 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::chain::Head;
 use super::digest::Digest;
+use super::discard::Discarded;
 use super::error::AuditError;
 use super::log::{APPEND_WAIT_MS_MAX, AuditStats};
 use super::refusals::Refusals;
-use super::retention::RetentionMark;
+use super::retention::{DiskUse, RetentionMark};
 use super::stdout_copy::StdoutCopy;
 
 /// Value of `busy_since_ms` while the writer is idle.
@@ -28,7 +30,10 @@ pub(super) struct Shared {
     groups: AtomicU64,
     failures: AtomicU64,
     breaks: AtomicU64,
+    pub(super) changed_file: Mutex<Option<PathBuf>>,
     lost_logs: AtomicU64,
+    pub(super) discarded: Mutex<Option<Discarded>>,
+    pub(super) disk_use: Mutex<Option<DiskUse>>,
     pub(super) free_bytes: AtomicU64,
     /// Whether ordinary records are refused for lack of space.
     pub(super) is_reserved: AtomicBool,
@@ -74,7 +79,10 @@ impl Shared {
             groups: AtomicU64::new(0),
             failures: AtomicU64::new(0),
             breaks: AtomicU64::new(0),
+            changed_file: Mutex::new(None),
             lost_logs: AtomicU64::new(0),
+            discarded: Mutex::new(None),
+            disk_use: Mutex::new(None),
             free_bytes: AtomicU64::new(u64::MAX),
             is_reserved: AtomicBool::new(false),
             is_leaving: AtomicBool::new(false),
@@ -149,7 +157,8 @@ impl Shared {
         is_writing.then(|| syncs.wrapping_add(self.groups.load(Ordering::Relaxed)))
     }
 
-    pub(super) fn record_anchor_mismatch(&self) {
+    pub(super) fn record_break(&self, changed_file: Option<PathBuf>) {
+        *self.changed_file.lock() = changed_file;
         self.breaks.fetch_add(1, Ordering::Relaxed);
     }
 

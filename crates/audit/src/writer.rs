@@ -3,32 +3,35 @@
 
 use std::borrow::Cow;
 use std::fs::File;
+use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use hyperion_vault_core::ports::Clock;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::chain::{Head, seal};
 use super::digest::is_tracked;
+use super::discard::Discarded;
 use super::error::{AuditError, Step};
 use super::journal::Journal;
 use super::log::Appended;
 use super::masking::without_tokens;
-use super::queue::{Jobs, PendingRecord, Work};
+use super::queue::{Control, Jobs, PendingRecord, Work};
 use super::record::{Event, Record};
 use super::refusals::Count;
 use super::reserve::{ORDINARY_FLOOR_BYTES, Reserve};
 use super::shared::Shared;
 
-/// How often an idle writer retries after a failure and checks for external modification.
+/// How often the writer looks after the closed segments. An idle one also retries after a failure, and checks the active file.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 /// Detail of the recovery record written after a write failure.
 const WRITABLE_AGAIN: &str = "recovered from a write failure; requests were rejected in the meantime";
 /// Detail of the recovery record written after an external modification.
-const MODIFIED_EXTERNALLY: &str =
-    "the file was moved or truncated by another process; records may be missing";
+const MODIFIED_EXTERNALLY: &str = "a file was moved or truncated by another process; records may be missing";
 
 pub(super) struct Writer {
     pub(super) journal: Journal,
@@ -41,18 +44,24 @@ pub(super) struct Writer {
     pub(super) note: Option<Cow<'static, str>>,
     /// Counts of refusals to write with the next batch. They are kept until that succeeds.
     pub(super) counts: Vec<Count>,
+    /// Discards, with their request IDs, that are kept until they are recorded.
+    pub(super) discards: Vec<(Discarded, String)>,
     pub(super) lock: File,
 }
 
 impl Writer {
     /// Processes jobs until the log is closed or dropped.
     pub(super) fn run(mut self, jobs: &Jobs) {
+        let mut tended_at = Instant::now();
         loop {
             match jobs.next(MAINTENANCE_INTERVAL) {
                 Work::Group(group) => self.commit(group),
-                Work::Rotate(reply) => self.rotate(reply),
-                Work::Sync(reply) => self.sync(reply),
-                Work::Close(reply) => return self.close(Some(reply)),
+                Work::Control(Control::Rotate(reply)) => self.rotate(reply),
+                Work::Control(Control::Sync(reply)) => self.sync(reply),
+                Work::Control(Control::Discard { through, request_id, reply }) => {
+                    let _ = reply.send(self.discard_on_request(through, request_id));
+                }
+                Work::Control(Control::Close(reply)) => return self.close(Some(reply)),
                 Work::Abandoned => return self.close(None),
                 Work::Idle if self.note.is_some() || self.journal.needs_maintenance() => self.maintain(),
                 Work::Idle => self.measure(),
@@ -60,7 +69,81 @@ impl Writer {
             if self.shared.refusals().is_due(self.clock.now()) {
                 self.write_counts();
             }
+            if tended_at.elapsed() >= MAINTENANCE_INTERVAL {
+                tended_at = Instant::now();
+                self.tend_segments();
+            }
         }
+    }
+
+    /// Notices changed segments, and deletes those that must not wait for a rotation.
+    fn tend_segments(&mut self) {
+        if let Some(path) = self.journal.retention.find_changed() {
+            self.report_change(path);
+            self.maintain();
+        }
+        let space = self.reserve.space(self.clock.now());
+        self.journal.retention.remove_backlog(space);
+        if let Some(segments) = self.select_by_setting()
+            && let Err(error) = self.discard(segments, String::new())
+        {
+            tracing::error!(own_files = true, %error, "failed to delete audit segments to free the disk");
+        }
+        self.publish_space();
+    }
+
+    pub(super) fn publish_space(&mut self) {
+        let space = self.reserve.space(self.clock.now());
+        *self.shared.disk_use.lock() = Some(self.journal.retention.disk_use(space));
+        self.measure();
+    }
+
+    fn report_change(&mut self, path: PathBuf) {
+        tracing::error!(path = %path.display(), "audit log file was moved or modified by another process");
+        self.note = Some(Cow::Borrowed(MODIFIED_EXTERNALLY));
+        self.shared.record_break(Some(path));
+    }
+
+    fn select_by_setting(&mut self) -> Option<Discarded> {
+        let archives = self.shared.retention_mark.archives();
+        // After a start, an archive that works must get its chance first.
+        let is_tried = !archives.is_empty() && archives.iter().all(|archive| archive.is_attempted);
+        drop(archives);
+        if !(self.journal.config.discards_unarchived && is_tried) {
+            return None;
+        }
+        let space = self.reserve.space(self.clock.now());
+        self.journal.retention.select_waiting(space.wanted_bytes().saturating_sub(space.free_bytes), u64::MAX)
+    }
+
+    fn discard_on_request(
+        &mut self,
+        through: Option<u64>,
+        request_id: String,
+    ) -> io::Result<Option<Discarded>> {
+        let space = self.reserve.space(self.clock.now());
+        self.journal.retention.remove_backlog(space);
+        let selected = match through {
+            Some(through) => self.journal.retention.select_waiting(u64::MAX, through),
+            None => self.journal.retention.select_for_room(self.reserve.space(self.clock.now())),
+        };
+        let removed = selected.map_or(Ok(()), |segments| self.discard(segments, request_id));
+        self.publish_space();
+        removed.map(|()| selected)
+    }
+
+    /// The record comes first. If the disk has no room for it, it follows the deletion.
+    fn discard(&mut self, segments: Discarded, request_id: String) -> io::Result<()> {
+        tracing::warn!("discarding audit {segments}, which an archive lacks");
+        self.discards.push((segments, request_id));
+        self.maintain();
+        // After a failed sync, the journal writes the record again.
+        let _ = self.journal.flush();
+        let removed = self.journal.retention.remove_before(segments.last_seq.saturating_add(1));
+        self.maintain();
+        let mut total = self.shared.discarded.lock();
+        *total = Some(total.map_or(segments, |earlier| earlier.followed_by(segments)));
+        removed
     }
 
     fn write_counts(&mut self) {
@@ -110,7 +193,7 @@ impl Writer {
     /// Chains and writes `events`, and returns the new head without updating `self.head`.
     fn write(&mut self, events: Vec<Event>) -> Result<Head, AuditError> {
         if self.journal.repair()? {
-            self.note.get_or_insert(Cow::Borrowed(MODIFIED_EXTERNALLY));
+            self.report_change(self.journal.config.path.clone());
         }
         let now = self.clock.now();
         let mut lines = Vec::new();
@@ -120,6 +203,9 @@ impl Writer {
         };
         if let Some(note) = self.note.clone() {
             head = chain(&Record::recovered(note, head.seq + 1, now, self.node), head)?;
+        }
+        for (segments, request_id) in &self.discards {
+            head = chain(&segments.record(request_id, head.seq + 1, now, self.node), head)?;
         }
         for count in &self.counts {
             head = chain(&count.record(head.seq + 1, now, self.node), head)?;
@@ -144,6 +230,7 @@ impl Writer {
         }
         self.note = None;
         self.counts.clear();
+        self.discards.clear();
         self.head = head;
         self.shared.advance(head, records);
     }

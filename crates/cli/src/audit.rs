@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use hyperion_vault_commands::audit::{self, ExportArgs, SearchArgs, StatusArgs, TailArgs};
+use hyperion_vault_commands::audit::{self, DiscardArgs, ExportArgs, SearchArgs, StatusArgs, TailArgs};
 
 use crate::node::audit_verify;
 
@@ -23,6 +23,7 @@ enum AuditCommand {
     Export(ExportArgs),
     Status(StatusArgs),
     Tail(TailArgs),
+    Discard(DiscardArgs),
 }
 
 pub(crate) fn run(args: &AuditArgs) -> anyhow::Result<ExitCode> {
@@ -32,5 +33,6 @@ pub(crate) fn run(args: &AuditArgs) -> anyhow::Result<ExitCode> {
         AuditCommand::Export(args) => audit::run_export(args),
         AuditCommand::Status(args) => audit::run_status(args),
         AuditCommand::Tail(args) => audit::run_tail(args).map(|()| ExitCode::SUCCESS),
+        AuditCommand::Discard(args) => audit::run_discard(args).map(|()| ExitCode::SUCCESS),
     }
 }

@@ -1,5 +1,6 @@
 //! The `audit` commands that use the API.
 
+mod discard;
 mod export;
 mod search;
 mod status;
@@ -15,6 +16,7 @@ use clap::Args;
 use hyperion_vault_api::client::{Client, ClientError};
 use serde_json::value::RawValue;
 
+pub use self::discard::DiscardArgs;
 pub use self::export::ExportArgs;
 pub use self::search::SearchArgs;
 pub use self::status::StatusArgs;
@@ -96,6 +98,10 @@ pub fn run_export(args: &ExportArgs) -> anyhow::Result<ExitCode> {
 
 pub fn run_status(args: &StatusArgs) -> anyhow::Result<ExitCode> {
     block_on(status::run(args))
+}
+
+pub fn run_discard(args: &DiscardArgs) -> anyhow::Result<()> {
+    block_on(discard::run(args))
 }
 
 pub fn run_tail(args: &TailArgs) -> anyhow::Result<()> {

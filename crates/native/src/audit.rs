@@ -5,6 +5,7 @@ use hyperion_vault_api::audit::{
     AuditArchiveStatus, AuditHead, AuditHeads, AuditMatches, AuditPage, AuditStatus, AuditTrailHeads,
     LostAuditLog, NodeAuditHeads, NodeAuditStatus,
 };
+use hyperion_vault_api::audit_discard::{AuditDiscard, AuditDiscardRequest, DiscardedRecords};
 use hyperion_vault_api::audit_export::{AuditLines, AuditRange};
 use hyperion_vault_api::time::{parse_rfc3339, rfc3339};
 use hyperion_vault_app::error::AppError;
@@ -82,6 +83,23 @@ pub(crate) async fn lines(trails: &AuditTrails, call: &mut Call) -> HandlerResul
     let last = parse_seq("last", last.as_deref())?.unwrap_or(u64::MAX);
     let page = trails.lines(permit, node, first, last).await?;
     Ok(respond::json(StatusCode::OK, &AuditLines::new(page.lines, page.next)))
+}
+
+pub(crate) async fn discard(trails: &AuditTrails, call: &mut Call) -> HandlerResult {
+    let (permit, AuditDiscardRequest { node_id, through, .. }) = call.admin_with().await?;
+    let (node_id, discarded) = trails.discard(permit, node_id, through, &mut call.audit).await?;
+    let mut answer = AuditDiscard::default();
+    answer.node_id = node_id;
+    answer.discarded = discarded.map(|segments| {
+        let mut records = DiscardedRecords::default();
+        records.first_seq = segments.first_seq;
+        records.last_seq = segments.last_seq;
+        records.since = segments.since.map(rfc3339);
+        records.until = segments.until.map(rfc3339);
+        records.bytes = segments.bytes;
+        records
+    });
+    Ok(respond::json(StatusCode::OK, &answer))
 }
 
 pub(crate) async fn status(

@@ -11,7 +11,7 @@ use anyhow::{Context, bail, ensure};
 use clap::Args;
 use hyperion_vault_api::audit::{AuditHead, AuditTrailHeads};
 use hyperion_vault_api::client::Client;
-use hyperion_vault_audit::{ClosedSegment, Damage, Hash, Head, VerifyError, verify};
+use hyperion_vault_audit::{ClosedSegment, Damage, Hash, Head, Summary, VerifyError, find_discards, verify};
 use hyperion_vault_commands::audit::verify::{self as export, EXIT_DAMAGED, is_export, print_report};
 use hyperion_vault_commands::failure::with_hint;
 use hyperion_vault_commands::remote::{Remote, block_on};
@@ -55,6 +55,9 @@ pub struct VerifyArgs {
     /// Accept a log that started over, for example after a disk replacement
     #[arg(long)]
     accept_new_trail: bool,
+    /// Accept a log whose oldest records were discarded before they were archived
+    #[arg(long)]
+    accept_discarded: bool,
     #[command(flatten)]
     remote: Remote,
 }
@@ -159,9 +162,9 @@ fn verify_files(
                 )?;
                 return Ok(ExitCode::from(EXIT_DAMAGED));
             }
-            writeln!(out, "{}: OK, records {} to {}", path.display(), verified.first_seq, verified.last_seq)?;
+            let has_gap = print_records(out, path, &verified, args.accept_discarded)?;
             print_anchored(out, &heads, verified.first_seq, args.against.is_some())?;
-            let broken = !args.accept_new_trail && print_earlier(out, &trails)?;
+            let broken = (!args.accept_new_trail && print_earlier(out, &trails)?) || has_gap;
             Ok(if broken { ExitCode::from(EXIT_DAMAGED) } else { ExitCode::SUCCESS })
         }
         Err(VerifyError { kind: Damage::Unreadable(error), file, .. }) => {
@@ -179,6 +182,27 @@ fn verify_files(
             Ok(ExitCode::from(EXIT_DAMAGED))
         }
     }
+}
+
+/// Prints which records are intact and which were discarded. Returns whether the discards fail the verification.
+fn print_records(
+    out: &mut impl Write,
+    path: &Path,
+    log: &Summary,
+    is_accepted: bool,
+) -> anyhow::Result<bool> {
+    // A log that has all its records needs no second pass.
+    let discards = match log.first_seq {
+        1 => Vec::new(),
+        _ => find_discards(path).with_context(|| path.display().to_string())?,
+    };
+    let has_gap = !discards.is_empty() && !is_accepted;
+    let (prefix, verdict) = if has_gap { ("FAILED: ", "the rest is intact") } else { ("", "OK") };
+    for records in &discards {
+        writeln!(out, "{prefix}{} were discarded before they were archived", records.escape_debug())?;
+    }
+    writeln!(out, "{}: {verdict}, records {} to {}", path.display(), log.first_seq, log.last_seq)?;
+    Ok(has_gap)
 }
 
 fn node_id_from_env(vars: &[(std::ffi::OsString, std::ffi::OsString)]) -> anyhow::Result<u64> {

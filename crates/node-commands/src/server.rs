@@ -12,6 +12,7 @@ use clap::{Args, Subcommand};
 use hyperion_vault_commands::remote::block_on;
 use hyperion_vault_platform::hardening::harden_process;
 use hyperion_vault_server::config::{Log, LogFormat, Settings};
+use hyperion_vault_server::file_errors;
 use hyperion_vault_server::log_filter::LibraryLogThrottle;
 use hyperion_vault_server::server::Server;
 use hyperion_vault_telemetry::log_format::WithRequestId;
@@ -125,6 +126,7 @@ fn start_log(settings: &Log) -> anyhow::Result<Option<Traces>> {
     let is_loggable = filter_fn(is_loggable).with_max_level_hint(LevelFilter::TRACE);
     tracing_subscriber::registry()
         .with(log.with_filter(filter.and(is_loggable)))
+        .with(file_errors::layer())
         .with(traces.as_ref().map(Traces::layer))
         .try_init()
         .map_err(|error| anyhow::anyhow!("failed to initialize logging: {error}"))?;

@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::{ApiRequest, Client, ClientError, Path, X_REQUEST_ID, header, read_json, read_list, write};
 use crate::audit::{AuditHeads, AuditMatches, AuditPage, AuditStatus};
+use crate::audit_discard::{AuditDiscard, AuditDiscardRequest};
 use crate::audit_export::{AuditLines, AuditRange};
 use crate::cluster::{
     ClusterHealth, ClusterInfo, ClusterReport, MemberAnswer, StepDownAnswer, TimeRewind, WARNING_HEADER,
@@ -371,6 +372,12 @@ impl Client {
     /// `GET /v1/admin/audit/status`.
     pub async fn audit_status(&self) -> Result<AuditStatus, ClientError> {
         read_json(self.execute(ApiRequest::get(Path::new("/v1/admin/audit/status"))).await?).await
+    }
+
+    /// `POST /v1/admin/audit/discard`. Older servers respond with 404.
+    pub async fn discard_audit(&self, request: &AuditDiscardRequest) -> Result<AuditDiscard, ClientError> {
+        let call = ApiRequest::once(Method::POST, Path::new("/v1/admin/audit/discard"));
+        read_json(self.execute(call.with(write::plain(&json!(request))).allow_long()).await?).await
     }
 
     /// `GET /v1/admin/audit/heads`.

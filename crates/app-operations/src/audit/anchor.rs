@@ -1,9 +1,10 @@
 //! Anchors the head of this node's audit log in the replicated state, out of reach of an attacker with local disk
-//! access. At startup, verifies that the log still contains the last anchor.
+//! access. At startup, verifies that the log still contains the last anchor. If it does not, or if another process
+//! changes its files later, a new trail begins.
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -20,6 +21,8 @@ use hyperion_vault_telemetry::request_id::RequestIds;
 
 /// Retry interval while anchoring is unsupported or failing.
 const NOT_READY_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the job looks, in memory, for a reason to anchor early.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The audit `detail` recorded when the log does not match its anchor.
 const BROKEN: &str = "anchored records are missing or were modified";
 /// The audit `detail` recorded when the log was lost together with the node's data.
@@ -34,6 +37,8 @@ pub struct AuditAnchor {
     due: PeriodicTimer,
     /// Whether the log has been verified to continue from the last anchor.
     is_verified: AtomicBool,
+    /// How many breaks of the log the anchors show.
+    anchored_breaks: AtomicU64,
     /// Whether this process found the data directory empty.
     started_empty: bool,
 }
@@ -57,6 +62,7 @@ impl AuditAnchor {
             path,
             due,
             is_verified: AtomicBool::new(false),
+            anchored_breaks: AtomicU64::new(0),
             started_empty: false,
         }
     }
@@ -76,13 +82,18 @@ impl AuditAnchor {
         let view = self.replica.view();
         let newest = audit_heads::newest(&*view, self.node_id)?;
         drop(view);
-        let starts_new_trail = match &newest {
-            Some(newest) if !self.is_verified.load(Ordering::Relaxed) => !self.log_contains(newest).await?,
-            _ => false,
-        };
-        if starts_new_trail {
+        let mut breaks = self.audit_log.stats().breaks;
+        let mut starts_new_trail = breaks > self.anchored_breaks.load(Ordering::Relaxed);
+        if let Some(newest) = &newest
+            && !starts_new_trail
+            && !self.is_verified.load(Ordering::Relaxed)
+            && !self.log_contains(newest).await?
+        {
             self.record_new_trail().await?;
+            breaks = self.audit_log.stats().breaks;
+            starts_new_trail = true;
         }
+        let anchored_from = newest.as_ref().and_then(|newest| newest.kept_from).filter(|_| !starts_new_trail);
         let kept_from = self.audit_log.kept_from();
         let Head { seq, hash } = self.audit_log.synced_head().await?;
         if seq == 0 {
@@ -100,11 +111,16 @@ impl AuditAnchor {
             return Ok(());
         }
         let command = AnchorAuditHead { node_id, seq, hash, starts_new_trail, kept_from: Some(kept_from) };
-        let anchored = self.replica.propose_recorded(InternalCall, Command::AnchorAuditHead(command)).await?;
+        let anchored = self.replica.propose_recorded(InternalCall, Command::AnchorAuditHead(command)).await;
+        // What had expired at the last anchor can make room for the next one.
+        if let Some(seq) = anchored_from.filter(|_| anchored.as_ref().is_err_and(AppError::is_disk_full)) {
+            self.audit_log.release(seq);
+        }
         // A refusal means there is a newer anchor that this node has not seen, so verify again next time.
-        let is_anchored = matches!(anchored, Applied::Applied(_));
+        let is_anchored = matches!(anchored?, Applied::Applied(_));
         self.is_verified.store(is_anchored, Ordering::Relaxed);
         if is_anchored {
+            self.anchored_breaks.store(breaks, Ordering::Relaxed);
             self.audit_log.release(kept_from);
         }
         Ok(())
@@ -159,6 +175,12 @@ impl AuditAnchor {
         }
     }
 
+    /// A break must become visible at once, and expired segments stay on the disk until they are anchored.
+    fn is_urgent(&self) -> bool {
+        self.audit_log.awaits_release()
+            || self.audit_log.stats().breaks > self.anchored_breaks.load(Ordering::Relaxed)
+    }
+
     fn supports_anchors(&self) -> Result<bool, AppError> {
         Ok(meta::feature_level(&*self.replica.view())? >= ANCHORS_SINCE)
     }
@@ -176,10 +198,10 @@ impl Job for AuditAnchor {
 
     fn round(&self) -> BoxFuture<'_, Duration> {
         Box::pin(async move {
-            if self.due.is_due() {
+            if self.due.is_due() || self.is_urgent() {
                 self.anchor_and_reschedule().await;
             }
-            self.due.due_in()
+            self.due.due_in().min(POLL_INTERVAL)
         })
     }
 }

@@ -28,8 +28,6 @@ const LISTING_INTERVAL: Duration = Duration::from_secs(3_600);
 const FAILURE_PAUSE_MAX: Duration = Duration::from_secs(30);
 /// After this many segments in a row have failed, the fault is the destination's, and the others wait for the retry.
 const FAILURES_IN_A_ROW_MAX: usize = 3;
-/// With less free space, archived segments are deleted at once instead of at the next rotation.
-const AMPLE_FREE_BYTES: u64 = 1 << 30;
 const FAILED: &str = "failed to archive the audit log";
 const DAY_MS: u64 = 86_400_000;
 
@@ -139,7 +137,6 @@ impl AuditArchiver {
                 Ok(Some(name))
             } else {
                 self.publish(&held);
-                self.free_space().await;
                 self.confirm(own, segment, listed).await
             };
             failures = if archived.is_ok() { 0 } else { failures + 1 };
@@ -149,7 +146,6 @@ impl AuditArchiver {
             }
         }
         self.publish(&held);
-        self.free_space().await;
         result
     }
 
@@ -167,15 +163,6 @@ impl AuditArchiver {
         let bytes = self.archive.ensure(segment, &name, listed).await?;
         self.confirmed.lock().insert(name.clone(), bytes);
         Ok(Some(name))
-    }
-
-    async fn free_space(&self) {
-        let audit_log = Arc::clone(&self.audit_log);
-        if audit_log.free_bytes() < AMPLE_FREE_BYTES
-            && let Err(error) = blocking(move || audit_log.remove_archived()).await
-        {
-            tracing::warn!(%error, "failed to delete archived audit log segments");
-        }
     }
 
     async fn prune(

@@ -4,6 +4,7 @@
 //! accept queries only from cluster members.
 
 mod cursor;
+mod discard;
 mod export;
 mod local;
 mod problems;
@@ -26,13 +27,14 @@ use serde::{Deserialize, Serialize};
 
 pub use cursor::Cursor;
 use cursor::merge;
+pub use discard::with_discard_advice;
 pub use export::RangeRequest;
 pub use local::LocalAuditTrail;
 pub use problems::AuditRetention;
 
 /// A node that does not respond within this time is reported as unreachable.
 const PEER_QUERY_TIMEOUT: Duration = Duration::from_secs(3);
-/// To find the ends of a period, a node may have to scan hours of records.
+/// To find the ends of a period, a node may have to scan hours of records. Deleting segments can take as long.
 const PEER_EXPORT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// One page of search results.
@@ -64,6 +66,10 @@ enum PeerRequest {
     AuditLines {
         first: u64,
         last: u64,
+    },
+    AuditDiscard {
+        through: Option<u64>,
+        request_id: String,
     },
 }
 
@@ -186,7 +192,9 @@ impl AuditTrails {
     async fn ask<T: DeserializeOwned>(&self, node: u64, request: PeerRequest) -> Option<T> {
         let limit = match request {
             PeerRequest::AuditRecords { .. } | PeerRequest::AuditReach => PEER_QUERY_TIMEOUT,
-            PeerRequest::AuditRange(_) | PeerRequest::AuditLines { .. } => PEER_EXPORT_TIMEOUT,
+            PeerRequest::AuditRange(_)
+            | PeerRequest::AuditLines { .. }
+            | PeerRequest::AuditDiscard { .. } => PEER_EXPORT_TIMEOUT,
         };
         let request = serde_json::to_vec(&request).ok()?;
         match self.peers.request(node, request, limit).await {

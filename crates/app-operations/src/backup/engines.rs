@@ -49,7 +49,9 @@ pub(super) fn live_audit_devices(
         KEPT_DEVICES_MAX,
     );
     // A damaged row must not stop the restore that repairs it.
-    let found = found.inspect_err(|error| tracing::error!(%error, "a restore cannot keep the audit devices"));
+    let found = found.inspect_err(
+        |error| tracing::error!(own_files = true, %error, "a restore cannot keep the audit devices"),
+    );
     let mut records = Vec::new();
     for mut stored in found.into_iter().flatten() {
         if grants.is_authentic(&stored)? {

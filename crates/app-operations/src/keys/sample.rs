@@ -192,7 +192,7 @@ impl Job for KeySample {
             if self.replica.check_can_initialize().is_ok()
                 && let Err(fault) = self.test_next().await
             {
-                tracing::error!(%fault, "failed to sample the stored keys");
+                tracing::error!(own_files = true, %fault, "failed to sample the stored keys");
             }
             self.state.lock().due_at = Instant::now() + INTERVAL;
             INTERVAL

@@ -10,7 +10,7 @@ use hyperion_vault_cluster::Impairment;
 use hyperion_vault_core::state::table::health::HEALTH_SINCE;
 use hyperion_vault_core::time::Timestamp;
 
-use super::{before, node};
+use super::{before, disks, node};
 
 const SKEW_MS_MAX: u64 = 1_000;
 /// The supported 200 ms, plus a margin for load.
@@ -136,7 +136,7 @@ impl MemberProblems {
         if member.disk_nearly_full == Some(true) {
             let cause =
                 "the data disk is nearly full, so writes other than deletions and revocations may be refused";
-            add(Code::DiskFull, cause.to_owned(), node::DISK_FIX);
+            add(Code::DiskFull, cause.to_owned(), disks::DISK_FIX);
         }
         if let Some(ms) = member.clock_skew_ms.filter(|ms| ms.unsigned_abs() > SKEW_MS_MAX) {
             let cause = format!("its clock is off by {ms} ms, and so are the times in its log and audit log");

@@ -1,4 +1,4 @@
-//! The problems that only this node can see: those of its KMS access, audit log and disks.
+//! The problems that only this node can see: those of its KMS access, audit log, files and disks.
 //!
 //! They come from memory, so that the node can report them without a quorum, its disk or the KMS. After a start, each
 //! stays as it was until the node has made the test that found it.
@@ -13,29 +13,39 @@ use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_audit::AuditLog;
 use hyperion_vault_core::state::table::{compaction, health};
 use hyperion_vault_core::time::{Seconds, Timestamp};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::before;
+use super::disks::{DataDisk, Disks};
 use super::list::is_ended_by;
+use crate::audit::trails::with_discard_advice;
 use crate::keys::sample::KeySample;
 
 pub(super) const IMPAIRED_FIX: &str = "Check the node's log, disk and network.";
-pub(super) const DISK_FIX: &str = "Free space on the disk, or enlarge it.";
-const DATA_FREE_BYTES_MIN: u64 = 512 << 20;
-const AUDIT_FREE_BYTES_MIN: u64 = 256 << 20;
 /// Nothing brings a lost audit log back, so it is listed only long enough to be noticed.
 const AUDIT_LOST_NOTICE: Seconds = Seconds::new(3_600);
 
 /// What the server's adapters know of this node.
 pub trait Machine: Send + Sync + 'static {
-    /// The free space on the data disk.
-    fn free_bytes(&self) -> u64;
+    fn data_disk(&self) -> DataDisk;
+
+    /// Returns `None` if there has been none since the start.
+    fn file_errors(&self) -> Option<FileErrors>;
+}
+
+/// The errors that the node has logged about its own files, and that have no problem code of their own.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FileErrors {
+    pub count: u64,
+    pub latest: String,
 }
 
 pub struct NodeProblems {
     pub node: u64,
     pub started_at: Instant,
     pub machine: Box<dyn Machine>,
+    pub disks: Mutex<Disks>,
     pub replica: Arc<Replica>,
     pub grants: Arc<GrantVerifier>,
     pub audit_log: Arc<AuditLog>,
@@ -57,17 +67,20 @@ impl Source for NodeProblems {
         findings: &'a mut Findings,
     ) -> BoxFuture<'a, Result<(), AppError>> {
         Box::pin(async move {
-            findings.extend(self.startup(now).into_iter().chain(self.disk_space(now)));
-            findings.extend(
-                self.audit_log.health().err().map(|error| audit_failing(self.node, &error.to_string(), now)),
-            );
+            findings.extend(self.startup(now));
+            let log = self.audit_log.disk_use();
+            self.disks.lock().check(self.node, self.machine.data_disk(), log, now, findings);
+            if let Err(error) = self.audit_log.health() {
+                let problem = audit_failing(self.node, &error.to_string(), now);
+                findings.add(with_discard_advice(problem, &self.audit_log, self.node));
+            }
             let is_unmeasured = self.audit_log.stats().groups == 0 && self.audit_log.free_bytes() == u64::MAX;
-            findings.unchecked(|open| {
-                is_unmeasured && matches!(open.code, Code::DiskSpaceLow | Code::AuditFailing)
-            });
+            findings.unchecked(|open| is_unmeasured && open.code == Code::AuditFailing);
             self.compaction(now, findings);
             self.keys(now, findings);
             self.broken_log(now, findings);
+            self.discarded_records(now, findings);
+            self.file_errors(now, findings);
             self.lost_log(now, findings);
             self.altered_records(now, findings);
             Ok(())
@@ -85,20 +98,6 @@ impl NodeProblems {
             Some(self.grants.ensure_ready().and_then(|()| self.grants.check_current()).err()?.to_string())
         })?;
         Some(self.problem(Code::NodeImpaired, now, format!("the node is not ready: {reason}"), IMPAIRED_FIX))
-    }
-
-    fn disk_space(&self, now: Timestamp) -> Option<Problem> {
-        let disks = [
-            ("data disk", self.machine.free_bytes(), DATA_FREE_BYTES_MIN),
-            ("audit log's disk", self.audit_log.free_bytes(), AUDIT_FREE_BYTES_MIN),
-        ];
-        let (disk, free, _) = disks.into_iter().find(|(_, free, min)| free < min)?;
-        Some(self.problem(
-            Code::DiskSpaceLow,
-            now,
-            format!("the {disk} has {} MiB free", free >> 20),
-            DISK_FIX,
-        ))
     }
 
     fn compaction(&self, now: Timestamp, findings: &mut Findings) {
@@ -124,23 +123,59 @@ impl NodeProblems {
         }
     }
 
-    /// The log goes on from a new anchor, so no later check finds the break again. Each break needs its own acceptance.
-    fn broken_log(&self, now: Timestamp, findings: &mut Findings) {
-        let breaks = self.audit_log.stats().breaks;
+    /// Lists an event that no later check finds again, until an admin accepts it. `latest` is the last one since the start,
+    /// with a number that changes with each, because each needs its own acceptance.
+    fn incident(&self, code: Code, latest: Option<(u64, Problem)>, now: Timestamp, findings: &mut Findings) {
         let is_accepted = |open: &Problem| {
             health::silences(&*self.replica.view()).is_ok_and(|silences| is_ended_by(&silences, open))
         };
-        findings.unchecked(|open| open.code == Code::AuditBroken && (breaks > 0 || !is_accepted(open)));
-        let memo = vec![breaks.to_string()];
+        findings.unchecked(|open| open.code == code && (latest.is_some() || !is_accepted(open)));
+        let Some((number, problem)) = latest else { return };
+        let memo = vec![number.to_string()];
         let started_at = before(now, self.started_at.elapsed());
-        let is_known =
-            |open: &Problem| open.code == Code::AuditBroken && open.memo == memo && started_at <= open.since;
-        if breaks > 0 && !findings.open().iter().any(is_known) {
-            let cause = "the log does not match its anchors, which means tampering or disk corruption";
-            let fix = "Preserve a copy of the node's disk and verify the log there. Accept this problem once you know the cause.";
-            let problem = self.problem(Code::AuditBroken, now, cause, fix).with_command(&["audit", "verify"]);
+        let is_known = |open: &Problem| open.code == code && open.memo == memo && started_at <= open.since;
+        if !findings.open().iter().any(is_known) {
             findings.add(Problem { memo, ..problem });
         }
+    }
+
+    fn with_acceptance(&self, problem: Problem) -> Problem {
+        let code = problem.code.as_str();
+        problem.with_command(&["status", "--accept", code, "--subject", &Subject::Node(self.node).name()])
+    }
+
+    fn broken_log(&self, now: Timestamp, findings: &mut Findings) {
+        let latest = Some(self.audit_log.stats().breaks).filter(|breaks| *breaks > 0).map(|breaks| {
+            let cause = self.audit_log.changed_file().map_or_else(
+                || "the log does not match its anchors, which means tampering or disk corruption".to_owned(),
+                |path| format!("another process, such as logrotate, deleted, moved or changed {}", path.display()),
+            );
+            let fix = "Preserve a copy of the node's disk and verify the log there. Accept this problem once you know the cause.";
+            (breaks, self.problem(Code::AuditBroken, now, cause, fix).with_command(&["audit", "verify"]))
+        });
+        self.incident(Code::AuditBroken, latest, now, findings);
+    }
+
+    fn discarded_records(&self, now: Timestamp, findings: &mut Findings) {
+        let latest = self.audit_log.discarded().map(|segments| {
+            let required = self.audit_log.config().retention_days;
+            let required =
+                required.map(|days| format!(", although {days} days must be kept")).unwrap_or_default();
+            let cause = format!("to free its disk, the node deleted {segments}{required}");
+            let fix = "Repair the archive, so that no more are lost. Then accept this loss.";
+            (segments.last_seq, self.with_acceptance(self.problem(Code::AuditDiscarded, now, cause, fix)))
+        });
+        self.incident(Code::AuditDiscarded, latest, now, findings);
+    }
+
+    fn file_errors(&self, now: Timestamp, findings: &mut Findings) {
+        let latest = self.machine.file_errors().map(|FileErrors { count, latest }| {
+            let cause = if count > 1 { format!("the last of {count} errors: {latest}") } else { latest };
+            let fix = "Check the node's disk, and the errors with `own_files` in its log. Accept this problem once you \
+                have removed the cause.";
+            (count, self.with_acceptance(self.problem(Code::FileError, now, cause, fix)))
+        });
+        self.incident(Code::FileError, latest, now, findings);
     }
 
     fn lost_log(&self, now: Timestamp, findings: &mut Findings) {
@@ -183,6 +218,6 @@ pub(super) fn audit_failing(node: u64, cause: &str, now: Timestamp) -> Problem {
         Subject::Node(node),
         now,
         cause,
-        "Free space on the audit log's disk, or repair it.",
+        "Free space on the audit log's disk, or repair it. If the log's directory is gone, restart the node.",
     )
 }

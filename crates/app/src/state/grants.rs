@@ -249,7 +249,7 @@ impl GrantVerifier {
         self.has_scanned.load(Ordering::Acquire)
     }
 
-    /// Returns the number of altered rows found by the last full scan.
+    /// Returns the number of altered rows found by the last full scan, and at least 1 if a request has met one since.
     #[must_use]
     pub fn altered(&self) -> u64 {
         self.altered.load(Ordering::Relaxed)
@@ -289,6 +289,8 @@ impl GrantVerifier {
 
     /// Logs an altered row. Throttled per row, because every request may hit it.
     fn alarm(&self, row: &AlteredRow) {
+        // The problem must not wait for the next scan.
+        self.altered.fetch_max(1, Ordering::Relaxed);
         let name = row.name();
         let detail = row.detail();
         if self.throttle.allows(&format!("{detail} {name}")) {

@@ -181,7 +181,7 @@ impl Follower {
             Ok(position) => Position { seq: position.seq.min(opened_at), ..position },
             Err(error) if error.kind() == io::ErrorKind::NotFound => return,
             Err(error) => {
-                tracing::error!(device = %self.name, %error, "an audit device lost its position, and gets the whole log");
+                tracing::error!(own_files = true, device = %self.name, %error, "an audit device lost its position, and gets the whole log");
                 Position::default()
             }
         };

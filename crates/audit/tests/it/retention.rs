@@ -1,13 +1,17 @@
 //! How far back a log reaches, and its archived segments.
 
+use std::fs;
+use std::time::Duration;
+
 use hyperion_vault_audit::{
-    ArchiveName, ArchiveVerifier, AuditConfig, AuditLog, ClosedSegment, Damage, Hash, Head,
+    ArchiveName, ArchiveVerifier, AuditConfig, AuditLog, ClosedSegment, Damage, Hash, Head, contains_head,
+    find_discards, verify,
 };
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_fixtures::clock::{MockClock, START_MS};
 
 use crate::audit_fixture::{open, records};
-use crate::fixture::{read_event, small_segments, written_log};
+use crate::fixture::{files, read_event, small_segments, written_log};
 
 fn day(number: u64) -> Timestamp {
     Timestamp::from_unix_ms(START_MS + number * 86_400_000)
@@ -123,7 +127,81 @@ async fn no_backlog_deletes_an_unarchived_segment() {
     log.release(log.kept_from());
     for (archived, first_kept) in [(None, 1), (Some((1, 2)), 3), (Some((1, 6)), 6)] {
         log.update_archive("bucket", |archive| archive.records = archived);
-        log.remove_archived().unwrap();
+        assert_eq!(log.discard(Some(0), String::new()).await.unwrap(), None);
         assert_eq!(records(log.path())[0].seq, first_kept);
+    }
+}
+
+async fn until(what: &str, condition: impl Fn() -> bool) {
+    let polled = tokio::time::timeout(Duration::from_secs(20), async {
+        while !condition() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    });
+    polled.await.expect(what);
+}
+
+/// Regression test: after the archive was turned off, the backlog waited for a rotation, which a full disk prevents.
+#[tokio::test]
+async fn a_backlog_goes_without_a_rotation() {
+    let directory = tempfile::tempdir().unwrap();
+    let config = AuditConfig { segments_max: 1, is_anchored: true, ..small_segments(directory.path()) };
+    written_log(&AuditConfig { is_archived: true, ..config.clone() }, 40).await;
+    let log = open(&config);
+    assert!(files(log.path()).len() > 5);
+    log.release(log.kept_from());
+    until("the backlog is deleted", || files(log.path()).len() == 2).await;
+    assert_eq!((log.head().seq, log.stats().breaks), (40, 0));
+}
+
+#[tokio::test]
+async fn a_discard_takes_only_the_named_waiting_segments_and_is_recorded() {
+    let directory = tempfile::tempdir().unwrap();
+    let log = open(&AuditConfig { segments_max: 2, is_archived: true, ..small_segments(directory.path()) });
+    log.update_archive("bucket", |_| {});
+    append(&log, 40).await;
+    let third = ClosedSegment::list(log.path()).unwrap()[2].first_seq;
+    let discard = async |through| log.discard(Some(through), "request".to_owned()).await.unwrap();
+
+    let first = discard(third).await.unwrap();
+    assert_eq!((first.first_seq, first.last_seq, first.since), (1, third - 1, Some(day(0))));
+    assert_eq!(discard(third).await, None, "a repetition loses nothing more");
+    assert_eq!(verify(log.path(), Some(log.head())).unwrap().first_seq, third);
+
+    let kept_from = log.kept_from();
+    let second = discard(u64::MAX).await.unwrap();
+    assert_eq!((second.first_seq, records(log.path())[0].seq), (third, kept_from));
+    assert_eq!(find_discards(log.path()).unwrap(), [first.to_string(), second.to_string()]);
+    assert_eq!(log.discarded().map(|all| (all.first_seq, all.last_seq)), Some((1, kept_from - 1)));
+}
+
+/// What remains must match the next anchor, or every later start would report the same break again.
+#[tokio::test]
+async fn a_changed_file_is_one_break() {
+    type Change = fn(&std::path::Path);
+    let changes: [Change; 3] = [
+        |file| fs::remove_file(file).unwrap(),
+        |file| fs::write(file, "").unwrap(),
+        |file| {
+            let copy = file.with_file_name("copy");
+            fs::write(&copy, fs::read_to_string(file).unwrap() + "\n").unwrap();
+            fs::rename(copy, file).unwrap();
+        },
+    ];
+    let mut logs = Vec::new();
+    // With one record the oldest file is the active one, and with ten it is a closed segment.
+    for (change, count) in changes.into_iter().flat_map(|change| [(change, 1), (change, 10)]) {
+        let directory = tempfile::tempdir().unwrap();
+        let log = open(&small_segments(directory.path()));
+        append(&log, count).await;
+        let oldest = files(log.path()).remove(0);
+        change(&oldest);
+        logs.push((directory, log, oldest));
+    }
+    for (_, log, oldest) in &logs {
+        until("the change is noticed", || log.stats().breaks > 0).await;
+        append(log, 1).await;
+        assert_eq!((log.stats().breaks, log.changed_file().as_ref()), (1, Some(oldest)));
+        assert!(contains_head(log.path(), &log.head(), log.kept_from()).unwrap(), "{oldest:?}");
     }
 }

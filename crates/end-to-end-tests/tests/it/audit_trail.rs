@@ -69,7 +69,7 @@ const ANY_ACCESSOR: &str = "an accessor";
 /// An authorized request for every route, plus setup and cleanup. A few cannot succeed here: membership changes need
 /// more nodes, a restore needs a backup, share codes are random, and there are no people.
 #[rustfmt::skip]
-const SUCCESSES: [Step; 117] = [
+const SUCCESSES: [Step; 118] = [
     (Caller::Admin, "POST /v1/secrets", r#"{"name": "db/a", "kind": "automatic", "rotation_interval_secs": 86400}"#, 201, "secret.create", "db/a", 1),
     (Caller::Admin, "GET /v1/secrets", "", 200, "secret.list", "", 0),
     (Caller::Reader, "GET /v1/secrets/db/a", "", 200, "secret.read", "db/a", 1),
@@ -145,6 +145,7 @@ const SUCCESSES: [Step; 117] = [
     (Caller::Admin, "GET /v1/admin/audit/search", "", 200, "audit.read", "", 0),
     (Caller::Admin, "GET /v1/admin/audit/status", "", 200, "audit.heads", "", 0),
     (Caller::Admin, "GET /v1/admin/audit/heads", "", 200, "audit.heads", "", 0),
+    (Caller::Admin, "POST /v1/admin/audit/discard", "{}", 200, "audit.discard", "node 1", 0),
     (Caller::Guesser, "GET /v1/tokens", "", 401, "token.list", "", 0),
     (Caller::Guesser, "GET /v1/tokens", "", 401, "token.list", "", 0),
     (Caller::Guesser, "GET /v1/tokens", "", 401, "token.list", "", 0),

@@ -353,7 +353,7 @@ impl Matrix {
             Endpoint::ReplaceRowKey => (path(""), json!({"mount": self.engine(&name).await})),
             Endpoint::SilenceProblem => (path(""), json!({"code": "no_backup"})),
             Endpoint::UnsilenceProblem => (path(""), json!({"code": "no_admin"})),
-            Endpoint::RepairCredentials => (path(""), json!({})),
+            Endpoint::RepairCredentials | Endpoint::DiscardAudit => (path(""), json!({})),
             Endpoint::FreeUsage => (path(""), json!({"resource": "tokens", "owner": "unknown"})),
             Endpoint::ListRenames => (path(&format!("secret/{name}")), Value::Null),
             Endpoint::ListProjects | Endpoint::ReadProject => (path(&name), Value::Null),

@@ -1,6 +1,7 @@
 //! The `backup`, `restore` and `audit` commands.
 
 mod audit_archive;
+mod audit_faults;
 
 use std::fs;
 use std::io::Write;

@@ -45,7 +45,7 @@ pub(super) async fn verify(
     }
     let mut last = Some(Head::GENESIS);
     for segments in names.chunk_by(|one, next| one.trail == next.trail) {
-        last = verify_trail(&archive, segments, anchors, out).await?;
+        last = verify_stretches(&archive, segments, anchors, out).await?;
         if last.is_none() || !check_start(segments, required, out)? {
             return Ok(None);
         }
@@ -105,7 +105,35 @@ async fn list(archive: &AuditArchive, cluster: Option<&str>) -> anyhow::Result<V
     }
 }
 
-async fn verify_trail(
+/// A gap fails the verification, but it is permanent after a discard, so the segments behind it are checked too.
+async fn verify_stretches(
+    archive: &AuditArchive,
+    segments: &[ArchiveName],
+    anchors: &[AuditTrailHeads],
+    out: &mut Vec<u8>,
+) -> anyhow::Result<Option<Head>> {
+    let mut last = None::<Head>;
+    let mut has_gap = false;
+    for stretch in segments.chunk_by(|one, next| next.first_seq <= one.last_seq.saturating_add(1)) {
+        if let Some((before, next)) = last.zip(stretch.first()) {
+            has_gap = true;
+            writeln!(
+                out,
+                "FAILED: {}: record {}: records are missing from here through {}: segments were discarded or deleted",
+                archive.store.location(),
+                before.seq.saturating_add(1),
+                next.first_seq.saturating_sub(1)
+            )?;
+        }
+        last = verify_stretch(archive, stretch, anchors, out).await?;
+        if last.is_none() {
+            break;
+        }
+    }
+    Ok(last.filter(|_| !has_gap))
+}
+
+async fn verify_stretch(
     archive: &AuditArchive,
     segments: &[ArchiveName],
     anchors: &[AuditTrailHeads],

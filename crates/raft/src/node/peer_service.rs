@@ -181,7 +181,7 @@ impl PeerService for LocalPeerService {
             }
             let snapshots = Arc::clone(&self.snapshots);
             blocking(move || snapshots.incoming()).await.flatten().map_err(|error| {
-                tracing::error!(%error, "failed to create a file for an incoming snapshot");
+                tracing::error!(own_files = true, %error, "failed to create a file for an incoming snapshot");
                 Rejection::Halted
             })
         })

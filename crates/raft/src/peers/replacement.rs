@@ -29,6 +29,6 @@ pub(crate) async fn record(peers: Arc<PeerTable>, disk: Arc<dyn Disk>) {
     tracing::error!("{REPLACED}");
     let Some(lineage_id) = peers.lineage_id() else { return };
     if let Err(error) = blocking(move || disk.set_replaced(lineage_id)).await.flatten() {
-        tracing::error!(%error, "failed to record that this node was replaced; don't restart it with this data");
+        tracing::error!(own_files = true, %error, "failed to record that this node was replaced; don't restart it with this data");
     }
 }

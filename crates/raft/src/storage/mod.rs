@@ -109,11 +109,11 @@ fn repair(disk: &dyn Disk, config: &NodeConfig, diagnosis: &Diagnosis) -> Result
         Remedy::KeepState => tracing::warn!(%damage, "repairing the data directory from its intact files"),
         Remedy::RebuildState => {
             let kept = disk.quarantine(Quarantine::State).map_err(failed)?;
-            tracing::warn!(%damage, kept = %kept.display(), "rebuilding the state from the snapshot and the log");
+            tracing::error!(own_files = true, %damage, kept = %kept.display(), "rebuilding the state from the snapshot and the log");
         }
         // Refusing to start would make every other secret of a single node unavailable too.
         Remedy::ServeDegraded if config.peers.len() < 2 => {
-            tracing::error!(%damage, "damaged secrets have no intact copy; serving the others. Restore a backup or run `cluster salvage`");
+            tracing::error!(own_files = true, %damage, "damaged secrets have no intact copy; serving the others. Restore a backup or run `cluster salvage`");
             return Ok(());
         }
         Remedy::ServeDegraded | Remedy::Unrepairable => return Err(DataDirError::Unrepairable { damage }),

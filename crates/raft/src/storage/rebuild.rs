@@ -59,7 +59,7 @@ pub(crate) async fn open_or_rebuild(
         }
         opened => return opened,
     };
-    tracing::error!(%damage, "waiting for healthy peers before rebuilding this node");
+    tracing::error!(own_files = true, %damage, "waiting for healthy peers before rebuilding this node");
     if let Err(blocker) = wait_for_peers(config).await {
         tracing::error!(obstacle = %blocker, "this node can't be rebuilt now; its files are unchanged");
         return Err(damage);

@@ -87,7 +87,7 @@ impl Scrubber {
                 if !self.health.tolerates(&row) {
                     return Err(io::Error::other(row.to_string()));
                 }
-                tracing::error!(%row, "a damaged secret has no intact copy; restore a backup or run `cluster salvage`");
+                tracing::error!(own_files = true, %row, "a damaged secret has no intact copy; restore a backup or run `cluster salvage`");
                 is_degraded = true;
             }
             after = scan.resume_after;

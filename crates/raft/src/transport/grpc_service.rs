@@ -193,7 +193,7 @@ impl GrpcService {
         let (caller, header) = self.first::<SnapshotHeader>(&mut frames).await?;
         let mut incoming = self.node.begin_snapshot(&caller).await?;
         let disk_full = |error: io::Error| {
-            tracing::error!(%error, from = caller.from, "failed to store an incoming snapshot");
+            tracing::error!(own_files = true, %error, from = caller.from, "failed to store an incoming snapshot");
             Rejection::DiskFull
         };
         incoming.check_space(header.bytes).map_err(disk_full)?;

@@ -9,8 +9,8 @@ use hyperion_vault_audit::{AuditConfig, AuditSync};
 use super::backup::Backup;
 use super::environment::Environment;
 use super::settings_table::{
-    AUDIT_ARCHIVE, AUDIT_DEVICE_DIR, AUDIT_PATH, AUDIT_RETENTION_DAYS, AUDIT_SEGMENT_BYTES,
-    AUDIT_SEGMENTS_MAX, AUDIT_STDOUT, AUDIT_SYNC,
+    AUDIT_ARCHIVE, AUDIT_DEVICE_DIR, AUDIT_DISCARD_UNARCHIVED, AUDIT_PATH, AUDIT_RETENTION_DAYS,
+    AUDIT_SEGMENT_BYTES, AUDIT_SEGMENTS_MAX, AUDIT_STDOUT, AUDIT_SYNC,
 };
 use super::storage::Storage;
 
@@ -48,6 +48,7 @@ pub(super) fn read_audit(env: &mut Environment, storage: &Storage, backup: &Back
         segment_bytes_max: env.number(&AUDIT_SEGMENT_BYTES),
         is_anchored: true,
         is_archived: wants_archive && !backup.is_read_only,
+        discards_unarchived: env.flag(&AUDIT_DISCARD_UNARCHIVED),
         retention_days: Some(env.number(&AUDIT_RETENTION_DAYS)).filter(|days| *days > 0),
         is_forwarded: env.flag(&AUDIT_STDOUT),
         segments_max: u32::try_from(env.number(&AUDIT_SEGMENTS_MAX)).unwrap_or(u32::MAX),

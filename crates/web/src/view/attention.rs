@@ -109,7 +109,11 @@ impl Alert {
             (_, Code::TokenExpiring | Code::TokenExpired) => ("/ui/new-token", "Issue a new token"),
             (
                 _,
-                Code::AuditBroken | Code::AuditLost | Code::AuditRetentionShort | Code::AuditRecordsMissing,
+                Code::AuditBroken
+                | Code::AuditLost
+                | Code::AuditRetentionShort
+                | Code::AuditRecordsMissing
+                | Code::AuditDiscarded,
             ) => ("/ui/audit", "View audit status"),
             (_, Code::RevocationOverdue) => ("/ui/audit?action=lease&outcome=failed", "View failures"),
             (_, Code::RotationOverdue) => ("/ui/audit?action=engine&outcome=failed", "View failures"),

@@ -59,7 +59,11 @@ impl AuditTrails {
         }
     }
 
-    async fn ask_member<T: DeserializeOwned>(&self, node: u64, request: PeerRequest) -> Result<T, AppError> {
+    pub(super) async fn ask_member<T: DeserializeOwned>(
+        &self,
+        node: u64,
+        request: PeerRequest,
+    ) -> Result<T, AppError> {
         if !self.peers.others().contains(&node) {
             return Err(AppError::NotFound("the cluster has no such node"));
         }

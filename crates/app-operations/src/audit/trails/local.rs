@@ -38,6 +38,9 @@ impl LocalAuditTrail {
             PeerRequest::AuditLines { first, last } => {
                 return serde_json::to_vec(&self.0.lines(first, last).await.ok()?).ok();
             }
+            PeerRequest::AuditDiscard { through, request_id } => {
+                return serde_json::to_vec(&self.discard(through, request_id).await.ok()?).ok();
+            }
         };
         loop {
             let response = serde_json::to_vec(&page).ok()?;

@@ -1,13 +1,18 @@
 //! The problems of keeping this node's audit records for as long as required.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject};
+use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject, roughly};
 use hyperion_vault_audit::{ArchiveState, AuditLog, Reach};
 use hyperion_vault_core::time::Timestamp;
+
+use super::with_discard_advice;
+
+const DAY_SECS: u64 = 86_400;
 
 pub struct AuditRetention {
     pub audit_log: Arc<AuditLog>,
@@ -41,7 +46,10 @@ impl AuditRetention {
         let reach = self.audit_log.reach().await;
         let reach = reach.map_err(|error| AppError::unavailable("failed to read the audit log", error))?;
         let found = [
-            (Code::AuditArchiveFailing, failures(&reach.archives)),
+            (
+                Code::AuditArchiveFailing,
+                failures(&reach, self.audit_log.free_bytes(), config.discards_unarchived),
+            ),
             (
                 Code::AuditRetentionShort,
                 shortfall(&reach, config.segment_bytes_max).filter(|_| !config.is_archived),
@@ -53,10 +61,14 @@ impl AuditRetention {
         ];
         let problems = found.into_iter().filter_map(|(code, finding)| {
             let Finding { cause, fix } = finding?;
-            Some(
-                Problem::new(code, Subject::Node(self.node_id), now, cause, fix)
-                    .with_command(&["audit", "status"]),
-            )
+            let problem = Problem::new(code, Subject::Node(self.node_id), now, cause, fix)
+                .with_command(&["audit", "status"]);
+            let can_discard = code == Code::AuditArchiveFailing && !config.discards_unarchived;
+            Some(if can_discard {
+                with_discard_advice(problem, &self.audit_log, self.node_id)
+            } else {
+                problem
+            })
         });
         findings.extend(problems);
         let all = |test: fn(&ArchiveState) -> bool| {
@@ -77,16 +89,30 @@ struct Finding {
     fix: String,
 }
 
-fn failures(archives: &[ArchiveState]) -> Option<Finding> {
-    let causes: Vec<_> = archives
+fn failures(reach: &Reach, free_bytes: u64, discards: bool) -> Option<Finding> {
+    let causes: Vec<_> = reach
+        .archives
         .iter()
         .filter_map(|archive| {
             Some(format!("Archiving to {} failed: {}", archive.location, archive.error.as_ref()?))
         })
         .collect();
-    let fix = "Make the destination writable for this node, which retries by itself. Until then it deletes no segment \
-               that the destination lacks, so its disk fills up.";
-    (!causes.is_empty()).then(|| Finding { cause: causes.join(". "), fix: fix.to_owned() })
+    let rate = reach.bytes_per_day.max(reach.latest_bytes_per_day).filter(|_| free_bytes < u64::MAX / 2);
+    let secs_left = rate.and_then(|rate| free_bytes.saturating_mul(DAY_SECS).checked_div(rate));
+    let when = secs_left.map_or_else(
+        || "fills up".to_owned(),
+        |secs| format!("is full in {} at the present rate", roughly(Duration::from_secs(secs))),
+    );
+    let consequence = if discards {
+        "Shortly before that, the node gives up the oldest segments."
+    } else {
+        "The node refuses requests shortly before that."
+    };
+    let fix = format!(
+        "Make the destination writable for this node, which retries by itself. Until then it keeps the segments that \
+         the destination lacks, so its disk {when}. {consequence}"
+    );
+    (!causes.is_empty()).then(|| Finding { cause: causes.join(". "), fix })
 }
 
 fn shortfall(reach: &Reach, segment_bytes: u64) -> Option<Finding> {

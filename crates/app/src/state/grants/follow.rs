@@ -34,7 +34,10 @@ impl GrantVerifier {
             )
         })?;
         if ring.is_none() && meta::key_ring(rows)?.is_none() && has_sealed_row(rows) {
-            tracing::error!("the key ring was removed from this node's data; unencrypted rows stay refused");
+            tracing::error!(
+                own_files = true,
+                "the key ring was removed from this node's data; unencrypted rows stay refused"
+            );
             keys.phase = Phase::Settled;
         }
         self.install(Arc::new(keys));

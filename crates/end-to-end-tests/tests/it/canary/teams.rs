@@ -88,6 +88,7 @@ pub(super) async fn notifications(run: &mut Run) {
     run.send_public(run.admin(Method::POST, "/v1/admin/notifications/ops/test"), 200).await;
     get(run, "notifications").await;
     get(run, "problems").await;
+    post(run, "audit/discard", json!({}), 200).await;
     post(run, "problems/silence", json!({"code": "no_backup"}), 200).await;
     post(run, "problems/unsilence", json!({"code": "no_backup"}), 204).await;
     run.send_public(run.admin(Method::DELETE, "/v1/admin/notifications/ops"), 204).await;

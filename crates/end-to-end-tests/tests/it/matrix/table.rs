@@ -3,7 +3,7 @@
 use super::Access;
 
 /// The required authorization for every route.
-pub(super) const TABLE: [(&str, Access); 117] = [
+pub(super) const TABLE: [(&str, Access); 118] = [
     ("POST /v1/secrets", Access::Rule),
     ("GET /v1/secrets", Access::Token),
     ("GET /v1/secrets/{name}", Access::Reader),
@@ -85,6 +85,7 @@ pub(super) const TABLE: [(&str, Access); 117] = [
     ("GET /v1/admin/audit/lines", Access::Admin),
     ("GET /v1/admin/audit/status", Access::Admin),
     ("GET /v1/admin/audit/heads", Access::Admin),
+    ("POST /v1/admin/audit/discard", Access::Admin),
     ("GET /v1/admin/notifications", Access::Admin),
     ("PUT /v1/admin/notifications/{name}", Access::Admin),
     ("POST /v1/admin/notifications/{name}/test", Access::Admin),

@@ -39,6 +39,13 @@ pub const AUDIT_ARCHIVE: Setting = Setting {
     default: Default::Is("false"),
     doc: "Whether to copy rotated audit files, compressed, to the backup destinations.",
 };
+pub const AUDIT_DISCARD_UNARCHIVED: Setting = Setting {
+    name: "VAULT_AUDIT_DISCARD_UNARCHIVED",
+    values: FLAG,
+    default: Default::Is("false"),
+    doc: "Whether a node that is short of disk space deletes the oldest audit files that wait for the archive, \
+          instead of refusing requests. Their records are lost.",
+};
 pub const AUDIT_STDOUT: Setting = Setting {
     name: "VAULT_AUDIT_STDOUT",
     values: FLAG,

@@ -78,3 +78,33 @@ pub(super) async fn small_audit_log() -> Stage {
     stage.is_hidden(&[Code::AuditRecordsMissing]).await;
     stage
 }
+
+/// Both happen on node 3, and every command goes to node 1.
+pub(super) async fn lost_evidence() -> Stage {
+    let mut stage = Stage::prepare(3);
+    let backups = stage.vault().home().join("backups");
+    fs::create_dir(&backups).unwrap();
+    fs::write(backups.join("audit"), "not a directory").unwrap();
+    for node in stage.cluster.nodes.values_mut() {
+        node.set("VAULT_AUDIT_SEGMENT_BYTES", "65536");
+        node.set("VAULT_AUDIT_SEGMENTS_MAX", "1");
+        node.set("VAULT_AUDIT_ARCHIVE", "true");
+        node.set("VAULT_BACKUP_DIR", backups.to_str().unwrap());
+    }
+    stage.start().await;
+    let recovery_file = stage.cluster.node(3).data_dir().join("vault.admin-order");
+    fs::write(&recovery_file, "damaged").unwrap();
+    stage.restart(3).await;
+    let path = format!("/v1/versions/{}", "ü".repeat(250));
+    for _ in 0..120 {
+        stage.cluster.nodes[&3].expect(reqwest::Method::GET, &path, Value::Null, 404).await;
+    }
+    stage.call("POST admin/audit/discard", json!({"node_id": 3, "through": 120})).await;
+    let codes = [Code::AuditDiscarded, Code::FileError];
+    stage.begins(&codes.map(|code| (code, "node 3"))).await;
+    fs::remove_file(recovery_file).unwrap();
+    stage.outlasts(&codes).await;
+    codes.into_iter().for_each(|code| stage.run_fix(code, ""));
+    stage.ends(&codes).await;
+    stage
+}
