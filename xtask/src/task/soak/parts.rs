@@ -41,6 +41,8 @@ const DECADE: &str = "cargo build --locked --bin hyperion-vault
 python3 -Bu -m xtask.tests.decade.life target/debug/hyperion-vault";
 const PROVISIONING: &str = "cargo build --locked --bin hyperion-vault
 PYTHONPATH=vault-client-tests target/tools/vault-clients/bin/python -Bu -m provisioning target/debug/hyperion-vault";
+const CONSUL: &str = "cargo build --locked --bin hyperion-vault
+PYTHONPATH=vault-client-tests target/tools/vault-clients/bin/python -Bu -m consul target/debug/hyperion-vault";
 const SWITCH: &str = "cargo build --locked --bin hyperion-vault
 PYTHONPATH=vault-client-tests target/tools/vault-clients/bin/python -Bu -m switch target/debug/hyperion-vault";
 /// Release `$0` packages itself. Its copy of the source has no commit from which to take the time.
@@ -160,7 +162,7 @@ pub(super) const SOAKS: &[Soak] = &[
     },
     Soak {
         name: PREVIOUS,
-        description: "the latest release's tests pass with the current binary, and each one's CLI works with the other's server",
+        description: "the latest release's tests pass with the current binary, each one's CLI works with the other's server, and an upgrade disturbs no cron job",
         needs: NEEDS,
         step: Step::cargo(&["build", "--locked", "--bin", "hyperion-vault", "--target-dir", "target"]),
         args: &[],
@@ -401,6 +403,13 @@ pub(super) const SOAKS: &[Soak] = &[
         description: "Ansible and Salt configure engines, logins and a CA, and a second run changes only what it changes on HashiCorp Vault",
         needs: needs::PROVISIONING,
         step: Step::new("sh", &["-ec", PROVISIONING]),
+        args: &[],
+    },
+    Soak {
+        name: "consul",
+        description: "Consul Connect rotates its root and back with a least-privilege token, and its certificates verify against both roots",
+        needs: needs::CONSUL,
+        step: Step::new("sh", &["-ec", CONSUL]),
         args: &[],
     },
     Soak {
