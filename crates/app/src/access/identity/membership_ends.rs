@@ -24,7 +24,8 @@ use crate::problem::{Code, Findings, Problem, Scope, Source, Subject};
 use crate::state::grants::ScanCache;
 use crate::state::scan::scan_identities;
 
-/// How long before its end a confirmed membership is listed as a problem.
+/// How long before its end a membership is listed as a problem. After an upgrade, nobody has a recorded confirmation, but most
+/// people log in before this period begins.
 const NOTICE_PERIOD: Seconds = Seconds::new(2 * 86_400);
 /// The most memberships that a problem names. It counts the others.
 const NAMED_MAX: usize = 5;
@@ -146,7 +147,7 @@ impl Source for MembershipEnds {
             let endings = self.endings().await?;
             let mut by_source = BTreeMap::<&str, Vec<&Ending>>::new();
             for ending in endings.iter() {
-                if !ending.membership.is_confirmed || ending.ends_at <= now.plus(NOTICE_PERIOD) {
+                if ending.ends_at <= now.plus(NOTICE_PERIOD) {
                     by_source.entry(ending.source.as_str()).or_default().push(ending);
                 }
             }

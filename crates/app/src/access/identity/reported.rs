@@ -31,10 +31,9 @@ pub struct ReportedMembership {
     /// The auth method that reported it.
     pub mount_accessor: TokenText,
     /// When it stops counting for the entity's other logins, unless it is confirmed first. `None` if there are no other
-    /// logins, or until all nodes have been upgraded.
+    /// logins, or until all nodes have been upgraded. Without a recorded confirmation, the time counts from the upgrade or the
+    /// latest restore.
     pub ends_at: Option<Timestamp>,
-    /// Whether a confirmation has been recorded. If not, the time counts from the upgrade or the latest restore.
-    pub is_confirmed: bool,
 }
 
 impl ReportedMembership {
@@ -99,7 +98,6 @@ impl IdentityReader<'_> {
                 group_name: group.name.clone(),
                 mount_accessor: source.mount_accessor.clone(),
                 ends_at: counted_from.filter(|_| is_shared).map(|from| from.plus(UNCONFIRMED_MAX)),
-                is_confirmed: confirmed_at.is_some(),
             });
         }
         Ok(found)

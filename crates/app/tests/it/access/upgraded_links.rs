@@ -50,17 +50,16 @@ async fn an_existing_membership_ends_the_stated_time_after_the_upgrade() {
     });
     let command = Command::ChangeIdentities(ChangeIdentities { old: Vec::new(), new: new.into() });
     assert!(node.replica.change(command, &mut node.audit_context()).await.is_ok());
-    let membership = || {
+    let ends_at = || {
         let view = node.replica.view();
-        let found = IdentityReader::new(&view, &node.grants).reported_memberships(&bob).unwrap().remove(0);
-        (found.ends_at, found.is_confirmed)
+        IdentityReader::new(&view, &node.grants).reported_memberships(&bob).unwrap().remove(0).ends_at
     };
-    assert_eq!(membership(), (None, false), "nothing ends until all nodes are upgraded");
+    assert_eq!(ends_at(), None, "nothing ends until all nodes are upgraded");
 
     let raise = || env.disk.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL }));
     raise();
     let end = meta::clock(&env.disk.rows()).unwrap().plus(UNCONFIRMED_MAX);
-    assert_eq!(membership(), (Some(end), false));
+    assert_eq!(ends_at(), Some(end));
     raise();
-    assert_eq!(membership(), (Some(end), false), "a repeated command does not move the end");
+    assert_eq!(ends_at(), Some(end), "a repeated command does not move the end");
 }
