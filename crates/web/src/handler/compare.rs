@@ -79,9 +79,11 @@ fn blank(frame: Frame, query: &Form, posted: &Form) -> Result<Compare, AppError>
     let shown = ComparisonFilter::all(Compare::SIDES_MAX).find(|filter| filter.code() == parameter("show"));
     let is_same_list = parameter("q") == query.text("q") && posted.button("show").is_none();
     let after = parse_number(parameter("after")).filter(|_| is_same_list);
+    // Bookmarks of the list of projects from 0.7.0 have the search in `name`.
+    let is_bookmark = parameter("q").is_empty() && sides.iter().all(String::is_empty) && project.is_empty();
     Ok(Compare {
         frame,
-        search: parameter("q").to_owned(),
+        search: if is_bookmark { query.text("name").trim() } else { parameter("q") }.to_owned(),
         shown: shown.unwrap_or(if project.is_empty() {
             ComparisonFilter::Unequal
         } else {

@@ -367,7 +367,9 @@ async fn many_projects_are_paged_and_filtered() {
     }
     tab.open("/ui/compare").await.shows("path=app49").lacks("path=app50").shows("?after=50");
     tab.open("/ui/compare?after=50").await.shows("path=app50").lacks("path=app49").lacks("Next page");
-    tab.open("/ui/compare?q=P5").await.shows("path=app50").shows(">1 project<").lacks("No project");
+    for address in ["/ui/compare?q=P5", "/ui/compare?name=P5"] {
+        tab.open(address).await.shows("path=app50").shows(">1 project<").lacks("No project");
+    }
     store(&vault, "dev", json!({"APP50_URL": "u"})).await;
     tab.open("/ui/compare?q=app50").await.shows("path=app50").shows("<mark>APP50</mark>_URL");
     assert_eq!(tab.html.matches("placeholder=\"Find a").count(), 1);
