@@ -1,7 +1,8 @@
-//! `cargo xtask soak previous`: runs the latest release's tests, unmodified, against the current binary.
+//! `cargo xtask soak previous`: runs the latest release's tests against the current binary, and upgrades a server of that release.
 
 mod excuses;
 mod part;
+mod server_variables;
 mod suite;
 mod test_binary;
 mod verdict;
@@ -15,7 +16,8 @@ use self::part::Part;
 use self::suite::{Outcome, Results, Suite};
 use self::test_binary::TestBinary;
 use self::verdict::Verdict;
-use super::release_build::{LATEST_RELEASE, ReleaseBuild};
+use super::executable::{self, END_TO_END_TESTS};
+use super::release_build::{self, LATEST_RELEASE, ReleaseBuild};
 use crate::step::Step;
 use crate::terminal::print_line;
 
@@ -27,6 +29,8 @@ const BINARY_VARIABLE: &str = "SOAK_PREVIOUS_BINARY";
 const OUTPUT: &str = "target/previous";
 /// A short test that runs both a server and the CLI.
 const CONTROL_TEST: &str = "test(=terminal::share::code_is_single_use)";
+const CURRENT_TESTS: Step =
+    Step::cargo(&["nextest", "run", "--profile=soak", "--package", END_TO_END_TESTS, "--run-ignored=only"]);
 
 /// Runs the parts and prints their verdicts. `build` must produce `target/debug/hyperion-vault`.
 pub(super) fn run(build: Step, env: &[(&str, &str)], root: &Path) -> anyhow::Result<bool> {
@@ -47,6 +51,7 @@ pub(super) fn run(build: Step, env: &[(&str, &str)], root: &Path) -> anyhow::Res
         binary: TestBinary::new(Path::new(&release.source), Path::new(&release.executable), &output),
         released: Path::new(&release.executable),
         current: &current,
+        root,
     };
     runner.run_control().with_context(|| {
         format!(
@@ -94,26 +99,50 @@ struct Runner<'a> {
     binary: TestBinary,
     released: &'a Path,
     current: &'a Path,
+    root: &'a Path,
 }
 
 impl Runner<'_> {
     /// Shows that the tests execute the file that the parts replace. They would not after the clone was copied.
     fn run_control(&self) -> anyhow::Result<()> {
         let tests = self.suite.select("control", CONTROL_TEST, &[])?;
-        let results = self.binary.with_pair(self.released, self.released, || tests.run())?;
+        let results = self.binary.with_pair(self.released, self.released, || tests.run(&[]))?;
         anyhow::ensure!(results.values().eq([&Outcome::Passed]), "{CONTROL_TEST} failed");
         Ok(())
     }
 
     fn run_part(&self, part: Part, filters: &[&str]) -> anyhow::Result<Results> {
+        let (cli, server) = match part {
+            Part::Binary => (None, self.current),
+            Part::OldCli => (Some(self.released), self.current),
+            Part::OldServer => (Some(self.current), self.released),
+            Part::Upgraded => return self.run_current_tests(part),
+        };
         let tests = self.suite.select(part.name(), part.filterset(), filters)?;
         if tests.is_empty() {
             return Ok(Results::new());
         }
-        match part {
-            Part::Binary => self.binary.with_executable(self.current, || tests.run()),
-            Part::OldCli => self.binary.with_pair(self.released, self.current, || tests.run()),
-            Part::OldServer => self.binary.with_pair(self.current, self.released, || tests.run()),
+        let is_released = test_binary::have_same_contents(server, self.released)?;
+        let source = if is_released { Path::new(&self.suite.release.source) } else { self.root };
+        let variables = server_variables::read(source)?;
+        match cli {
+            None => self.binary.with_executable(server, || tests.run(&variables)),
+            Some(cli) => self.binary.with_pair(cli, server, || tests.run(&variables)),
         }
+    }
+
+    /// Returns one result for the whole part. Nextest fails if it selects no test.
+    fn run_current_tests(&self, part: Part) -> anyhow::Result<Results> {
+        let current = self.current.display().to_string();
+        let binaries = [
+            (executable::VARIABLE, current.as_str()),
+            (release_build::VARIABLE, &self.suite.release.executable),
+        ];
+        let env = [self.suite.env, &binaries].concat();
+        let passed = CURRENT_TESTS.run_with(&["-E", part.filterset()], &env, self.root)?;
+        Ok(Results::from([(
+            part.filterset().to_owned(),
+            if passed { Outcome::Passed } else { Outcome::Failed },
+        )]))
     }
 }

@@ -5,11 +5,15 @@ use std::path::Path;
 use crate::step::Step;
 
 /// The commit of the newest recording in `crates/cli/tests/released`.
-pub(super) const LATEST_RELEASE: &str = "a0a28ef";
+pub(super) const LATEST_RELEASE: &str = "d2473c4";
+
+/// Gives the current tests the release's executable.
+pub(super) const VARIABLE: &str = "VAULT_RELEASED_BINARY";
 
 /// Builds commit `$0` in the directory `$1`. An interrupted build resumes, and `binaries.json` marks a complete one.
 ///
-/// Some tests ask Git which files are tracked or ignored, so the source gets an index of its own.
+/// Some tests ask Git which files are tracked or ignored, so the source gets an index of its own. Others expect the server to have
+/// the feature level and version with which they were compiled. They are edited to read both from variables.
 const BUILD: &str = r#"mkdir -p "$1" target/tools
 if [ ! -d "$1/source" ]; then
     git archive --prefix partial/ --output "$1/source.tar" "$0"
@@ -20,6 +24,10 @@ if [ ! -d "$1/source" ]; then
     mv "$1/partial" "$1/source"
 fi
 cd "$1/source"
+find crates/cli/tests/it -name '*.rs' -exec grep -qE '\bFEATURE_LEVEL\b|CARGO_PKG_VERSION' {} \; -exec sed -i -E \
+    -e '/^use hyperion_vault_core::state::FEATURE_LEVEL;$/d' \
+    -e 's/\bFEATURE_LEVEL\b/std::env::var("SOAK_SERVER_LEVEL").unwrap().parse::<u32>().unwrap()/g' \
+    -e 's/env!\("CARGO_PKG_VERSION"\)/std::env::var("SOAK_SERVER_VERSION").unwrap()/g' {} \;
 git init --quiet
 git add .
 export CARGO_INCREMENTAL=0 CARGO_TARGET_DIR="$PWD/target"

@@ -15,7 +15,7 @@ use self::parts::{PREVIOUS, PROBLEMS, SOAKS, SYSTEMD, Soak, UPGRADE};
 use super::executable::{self, END_TO_END_TESTS};
 use super::needs;
 use super::previous;
-use super::release_build::ReleaseBuild;
+use super::release_build::{self, ReleaseBuild};
 use super::skipped::SkipLog;
 use crate::step::timed;
 use crate::terminal::print_line;
@@ -66,7 +66,7 @@ fn run(soak: &Soak, env: &[(&str, &str)], root: &Path) -> anyhow::Result<bool> {
     let built = build_executable(soak, root)?;
     let mut env = env.to_vec();
     env.extend(built.as_deref().map(|path| (executable::VARIABLE, path)));
-    env.extend(released.as_ref().map(|build| ("VAULT_RELEASED_BINARY", build.executable.as_str())));
+    env.extend(released.as_ref().map(|build| (release_build::VARIABLE, build.executable.as_str())));
     let rows = selected_rows(soak).unwrap_or_default();
     soak.step.run_with(&Vec::from_iter(soak.args.iter().copied().chain(rows.split_whitespace())), &env, root)
 }

@@ -44,6 +44,7 @@ fn add_line(line: &str, excuses: &mut Vec<Excuse>) -> anyhow::Result<()> {
     ensure!(!reason.is_empty(), "the reason is missing; say what changed");
     for name in parts.split(',').map(str::trim) {
         let part = Part::parse(name)?;
+        ensure!(part != Part::Upgraded, "`{name}` runs a current test, so change that test instead");
         let is_repeated = excuses.iter().any(|excuse| excuse.part == part && excuse.test == test);
         ensure!(!is_repeated, "{test} already has an excuse in `{name}`");
         excuses.push(Excuse { part, test: test.to_owned(), kind, reason: reason.to_owned() });
@@ -69,6 +70,7 @@ mod tests {
             ("binary | a::* | wording | why", "`a::*` is not the full name"),
             ("binary | | wording | why", "`` is not the full name"),
             ("all | a::b | wording | why", "`all` is not a part"),
+            ("upgraded | a::b | wording | why", "`upgraded` runs a current test"),
             (" | a::b | wording | why", "`` is not a part"),
             ("binary, old-cli | a::b | wording | why", "a::b already has an excuse in `old-cli`"),
         ] {

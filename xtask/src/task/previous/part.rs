@@ -28,10 +28,12 @@ pub(super) enum Part {
     OldCli,
     /// The current CLI calls the release's server.
     OldServer,
+    /// The current binary replaces the release's under a server that is in use. This is one of the current tests.
+    Upgraded,
 }
 
 impl Part {
-    pub(super) const ALL: [Part; 3] = [Part::Binary, Part::OldCli, Part::OldServer];
+    pub(super) const ALL: [Part; 4] = [Part::Upgraded, Part::Binary, Part::OldCli, Part::OldServer];
 
     pub(super) fn parse(name: &str) -> anyhow::Result<Part> {
         let part = Part::ALL.into_iter().find(|part| part.name() == name);
@@ -45,6 +47,7 @@ impl Part {
             Part::Binary => "binary",
             Part::OldCli => "old-cli",
             Part::OldServer => "old-server",
+            Part::Upgraded => "upgraded",
         }
     }
 
@@ -53,6 +56,7 @@ impl Part {
         match self {
             Part::Binary => ALL_TESTS,
             Part::OldCli | Part::OldServer => CLI_TESTS,
+            Part::Upgraded => "test(/^server_init::upgrade::/)",
         }
     }
 }

@@ -60,11 +60,13 @@ impl Tests<'_> {
         self.names.is_empty()
     }
 
-    pub(super) fn run(&self) -> anyhow::Result<Results> {
+    pub(super) fn run(&self, variables: &[(&str, String)]) -> anyhow::Result<Results> {
         let source = Path::new(&self.suite.release.source);
         let config = self.prepare_directory(source)?;
         let arguments = [&["--config-file", &config], self.arguments.as_slice()].concat();
-        let succeeded = RUN.run_with(&arguments, self.suite.env, source)?;
+        let mut env = self.suite.env.to_vec();
+        env.extend(variables.iter().map(|(name, value)| (*name, value.as_str())));
+        let succeeded = RUN.run_with(&arguments, &env, source)?;
         let path = self.directory.join("default/junit.xml");
         let report = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
         let results = results(&self.names, &report)?;

@@ -88,7 +88,7 @@ fn quote(path: &Path) -> String {
     format!("'{}'", path.display().to_string().replace('\'', r"'\''"))
 }
 
-fn have_same_contents(one: &Path, other: &Path) -> anyhow::Result<bool> {
+pub(super) fn have_same_contents(one: &Path, other: &Path) -> anyhow::Result<bool> {
     Ok(fs::read(one)? == fs::read(other)?)
 }
 

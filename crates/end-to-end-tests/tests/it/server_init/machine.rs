@@ -24,11 +24,21 @@ pub(super) struct Machine {
     pub(super) home: TempDir,
     pub(super) port: u16,
     pub(super) node_port: u16,
+    /// The executable that its commands run.
+    pub(super) program: String,
+    /// Additional variables of its commands and its server.
+    pub(super) environment: Vec<(&'static str, String)>,
 }
 
 impl Machine {
     pub(super) fn new() -> Machine {
-        Machine { home: TempDir::new().unwrap(), port: free_port(), node_port: free_port() }
+        Machine {
+            home: TempDir::new().unwrap(),
+            port: free_port(),
+            node_port: free_port(),
+            program: executable::path().to_owned(),
+            environment: Vec::new(),
+        }
     }
 
     pub(super) fn file(&self, name: &str) -> PathBuf {
@@ -44,11 +54,12 @@ impl Machine {
         let mut command = Command::new(program);
         command.env_clear().env("PATH", "/usr/bin:/bin").env("AWS_EC2_METADATA_DISABLED", "true");
         command.env("HOME", self.home.path()).current_dir(&self.home).stdin(Stdio::null());
+        command.envs(self.environment.iter().cloned());
         command
     }
 
     pub(super) fn cli(&self, line: &str) -> Command {
-        let mut command = self.command(executable::path());
+        let mut command = self.command(&self.program);
         command.args(line.split_whitespace());
         command
     }
@@ -91,6 +102,14 @@ impl Machine {
     }
 
     pub(super) async fn start(&self, printed: &str, ca_file: &str) -> Server {
+        let server = self.spawn(printed, ca_file);
+        until("the server is ready", async || (server.status_of("/readyz").await? == 200).then_some(()))
+            .await;
+        server
+    }
+
+    /// Does not wait until the server is ready.
+    pub(super) fn spawn(&self, printed: &str, ca_file: &str) -> Server {
         let script = format!("exec {}", line_with(printed, "sh -c"));
         let child = self
             .command("sh")
@@ -101,10 +120,7 @@ impl Machine {
             .unwrap();
         let ca = Certificate::from_pem(&fs::read(self.file(ca_file)).unwrap()).unwrap();
         let http = Client::builder().no_proxy().tls_certs_only([ca]).build().unwrap();
-        let server = Server { child, http, url: format!("https://localhost:{}", self.port) };
-        until("the server is ready", async || (server.status_of("/readyz").await? == 200).then_some(()))
-            .await;
-        server
+        Server { child, http, url: format!("https://localhost:{}", self.port) }
     }
 }
 
