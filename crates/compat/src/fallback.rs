@@ -21,6 +21,8 @@ pub(crate) const FIXED_MOUNTS: [&str; 3] = ["sys", "auth/token", "identity"];
 /// Clients such as Ansible and Spinnaker look for the first sentence, to find out that the mount has version 2.
 const WRONG_KV_PATH: &str = "Invalid path for a versioned K/V secrets engine. Put data/ after the mount's name to read or \
                              write a secret, and metadata/ to list a folder. `vault kv` does that for you.";
+/// A path that starts with one of these already has the form of version 2.
+const KV_PREFIXES: [&str; 6] = ["data", "delete", "destroy", "detailed-metadata", "subkeys", "undelete"];
 
 /// Names the capability that the request needs, whatever is mounted at its path.
 pub(crate) fn requested_permission(call: &Call) -> &'static str {
@@ -58,7 +60,7 @@ pub(crate) async fn no_such_path(api: &VaultApi, matched: &RouteMatch, call: &mu
         return Ok(Reply::errors(400, ErrorCode::UnsupportedPath, &[message]));
     }
     let mounted = api.locate(&[API_PREFIX, &matched.path].concat())?;
-    if mounted.is_versioned_kv() {
+    if lacks_kv_prefix(&matched.path, &mounted) {
         return wrong_kv_path(call.audit.request_id());
     }
     missing_route(api, &matched.path, &mounted)
@@ -80,6 +82,13 @@ pub(crate) fn missing_route(api: &VaultApi, path: &str, mounted: &Mounted) -> Ha
             &[&format!("no handler for route {path:?}. route entry not found.")],
         )
     })
+}
+
+/// Vault's Go client takes a 404 with a warning for an empty success, so no other mistake may get the warning.
+fn lacks_kv_prefix(path: &str, mounted: &Mounted) -> bool {
+    let Mounted::Kv(mount) = mounted else { return false };
+    let first = path.strip_prefix(mount.path()).and_then(|rest| rest.split('/').nth(1));
+    mounted.is_versioned_kv() && !first.is_some_and(|first| KV_PREFIXES.contains(&first))
 }
 
 /// Vault sends only a warning, in an empty envelope. Earlier releases sent only an error, and hvac shows nothing else if

@@ -280,7 +280,13 @@ fn decoded(path: &str) -> Result<Cow<'_, str>, RequestError> {
 }
 
 fn matched(method: &str, path: &str, query: Option<&str>, mounted: Mounted) -> MatchedRoute<Endpoint> {
-    let (row, parameter) = resolve(Intent::of(method, query.unwrap_or_default()), path, &mounted);
+    const READ: Intent = Intent::Perform(Verb::Read);
+    let intent = match Intent::of(method, query.unwrap_or_default()) {
+        // As in Vault, a health check ignores `?scan=true`.
+        Intent::Scan if method == "GET" && resolve(READ, path, &mounted).0.route.is_probe() => READ,
+        intent => intent,
+    };
+    let (row, parameter) = resolve(intent, path, &mounted);
     let mount =
         if let Mounted::Kv(mount) | Mounted::Engine(mount, _) = mounted { mount } else { Mount::default() };
     MatchedRoute { route: &row.route, parameter, mount }

@@ -133,7 +133,18 @@ async fn options_are_honoured_or_refused() {
         assert!(refusal["errors"][0].as_str().unwrap().contains(cause), "{refusal}");
     }
     assert_eq!(api.fetch(ADMIN, "secret/data/app/b", 200).await["data"]["metadata"]["version"], 1);
-    expect(request(Method::GET, "sys/health").header(inline.0, inline.1), 200).await;
+    expect(request(Method::GET, "sys/health?scan=true").header(inline.0, inline.1), 200).await;
+
+    // With a warning, `vault list` prints nothing and exits with 0.
+    api.set("sys/mounts/team/kv", json!({"type": "kv-v2"})).await;
+    for mount in ["secret", "team/kv"] {
+        for (path, warns) in
+            [("", true), ("database", true), ("data", false), ("detailed-metadata/app", false)]
+        {
+            let refusal = api.fetch(ADMIN, &format!("{mount}/{path}?list=true"), 404).await;
+            assert_eq!(refusal["warnings"].is_array(), warns, "{mount}/{path}: {refusal}");
+        }
+    }
 
     let wrapped = request(Method::GET, "secret/data/app/b").header("x-vault-wrap-ttl", "1m");
     let wrapped = expect(wrapped.header("x-vault-wrap-format", "jwt"), 200).await;
