@@ -64,12 +64,12 @@ def _steps(reference: str) -> Iterator[Step]:
 
 
 def _certificate(issuer: str = "CN=new", *, is_ca: bool = True) -> str:
-    """It outlasts the issuers of the mount."""
+    """It ends before the issuers of the mount. Only this vault would shorten one that outlasts them."""
     key = ec.generate_private_key(ec.SECP256R1())
     now = datetime.now(UTC)
     name = x509.Name.from_rfc4514_string
     builder = x509.CertificateBuilder(name(issuer), name("CN=new"), key.public_key(), x509.random_serial_number())
-    builder = builder.not_valid_before(now - timedelta(days=1)).not_valid_after(now + timedelta(days=9000))
+    builder = builder.not_valid_before(now - timedelta(days=1)).not_valid_after(now + timedelta(hours=12))
     for extension, is_critical in ((x509.BasicConstraints(is_ca, 2 if is_ca else None), True), *EXTENSIONS):
         builder = builder.add_extension(extension, is_critical)
     return builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM).decode()

@@ -8,17 +8,15 @@ use super::revoked_key;
 use crate::cache::Cache;
 use crate::catalog::{Catalog, Signer};
 use crate::certificates::{self, Stored};
+use crate::names::syntax;
 use crate::validity::Validity;
 use crate::x509::asn1::{self, Element, constructed, integer, sequence};
 use crate::x509::oid::{self, Oid};
 use crate::x509::{Certificate, Scheme, Serial, extension, pem};
 use crate::{draft, records, revocation, store};
 
-/// These describe the issuer, so the signer's replace them.
-const OF_ISSUER: [Oid; 3] = [oid::AUTHORITY_KEY_ID, oid::AUTHORITY_ACCESS, oid::CRL_POINTS];
 /// As in OpenBao, other extensions are left out. A critical one stays, because it may restrict the CA.
-const COPIED: [Oid; 5] =
-    [oid::KEY_USAGE, oid::EXTENDED_KEY_USAGE, oid::ALT_NAMES, oid::NAME_CONSTRAINTS, oid::POLICIES];
+const COPIED: [Oid; 4] = [oid::KEY_USAGE, oid::EXTENDED_KEY_USAGE, oid::NAME_CONSTRAINTS, oid::POLICIES];
 
 pub(crate) async fn sign(
     host: &dyn Host,
@@ -32,21 +30,24 @@ pub(crate) async fn sign(
     check(host, &original, &signer, must_match)?;
     let mut warnings = Vec::from_iter(revoked_key::check(host, cache, &original.key).await?);
     warnings.extend(catalog.address_warning(host, signer.issuer));
+    let validity = Validity { not_before: original.not_before, not_after: original.not_after };
+    let Validity { not_before, not_after } = validity.under(signer.issuer, true, &mut warnings)?;
+    ensure!(not_before < not_after, "the certificate would expire before it becomes valid");
+    let body_with = |serial: &Serial| body(&original, serial, not_after, &signer);
     let mut serial = original.serial.clone();
-    let mut body = body(&original, &serial, &signer)?;
+    let mut body = body_with(&serial)?;
     let der = match serial_use(host, &catalog, &signer, &serial, &body)? {
         SerialUse::SameCertificate(der) => der,
         used @ (SerialUse::None | SerialUse::OtherCertificate) => {
             if matches!(used, SerialUse::OtherCertificate) {
                 warnings.push(format!("this mount has used the serial number {serial}, so it chose another"));
                 serial = Serial::random(host.entropy());
-                body = self::body(&original, &serial, &signer)?;
+                body = body_with(&serial)?;
             }
             let der = signer.key.private.sign(host, Scheme::default(), &body).await?;
             Certificate::check_size(&der)?;
-            host.audit_certificate(records::signed(&serial, &original.names, original.not_after, false))
-                .await;
-            let stored = Stored::new(host, signer.issuer, der, original.not_after);
+            host.audit_certificate(records::signed(&serial, &original.names, not_after, false)).await;
+            let stored = Stored::new(host, signer.issuer, der, not_after);
             // As a change of the CA, this conflicts with a revocation of the signer.
             host.commit(stored.put(catalog.change(host)?, &serial)?).await?;
             stored.der.0
@@ -87,33 +88,36 @@ fn check(
     let now = store::now(host);
     ensure!(now < original.not_after, "the certificate expired at {}", asn1::date(original.not_after));
     signer.ancestry.check_started(original.not_before.max(now))?;
-    if signer.issuer.settings.leaf_not_after_behavior == "always_enforce_err" {
-        let validity = Validity { not_before: original.not_before, not_after: original.not_after };
-        validity.under(signer.issuer, false, &mut Vec::new())?;
-    }
+    ensure!(original.subject != [asn1::SEQUENCE, 0], "the certificate has no subject");
+    syntax::check(&original.names)?;
     draft::check_constraints(signer, &original.subject, &original.names, None)
 }
 
 /// Returns the `TBSCertificate` of the cross-signed certificate.
-fn body(original: &Certificate, serial: &Serial, signer: &Signer<'_>) -> Result<Vec<u8>, EngineError> {
+fn body(
+    original: &Certificate,
+    serial: &Serial,
+    not_after: u64,
+    signer: &Signer<'_>,
+) -> Result<Vec<u8>, EngineError> {
     let malformed = || EngineError::invalid("the certificate is malformed");
     let parts = signed_part(&original.der).and_then(Element::items).ok_or_else(malformed)?;
-    let [_version, _serial, _algorithm, _issuer, validity, _, _, .., extensions] = parts.as_slice() else {
-        return Err(malformed());
-    };
+    let copied = parts.last().copied().and_then(copied_extensions).ok_or_else(malformed)?;
     let remaining = CaLimits::remaining_path_length(&signer.path)?;
     let extensions = sequence(&[
         &extension::ca(original.path_length.into_iter().chain(remaining).min()),
         &extension::subject_key(&original.key_identifier),
         signer.extensions,
-        &copied_extensions(*extensions).ok_or_else(malformed)?,
+        // A name of an unsupported type is left out, because it was not checked against the constraints.
+        &extension::alternative_names(&original.names, &original.subject),
+        &copied,
     ]);
     Ok(sequence(&[
         &constructed(0, &integer(&[2])),
         &integer(serial.as_bytes()),
         &signer.key.private.algorithm(Scheme::default()),
         &signer.issuer.certificate.subject,
-        validity.encoded,
+        &sequence(&[&asn1::time(original.not_before), &asn1::time(not_after)]),
         &original.subject,
         &original.key.spki,
         &constructed(3, &extensions),
@@ -131,9 +135,8 @@ fn copied_extensions(field: Element<'_>) -> Option<Vec<u8>> {
         let parts = extension.items()?;
         let id = parts.first()?.as_oid();
         let is_among = |ids: &[Oid]| id.is_some_and(|id| ids.contains(&id));
-        let is_replaced = is_among(&OF_ISSUER) || is_among(&[oid::BASIC_CONSTRAINTS, oid::SUBJECT_KEY_ID]);
         let is_critical = parts.get(1)?.encoded == asn1::TRUE;
-        if is_among(&COPIED) || (is_critical && !is_replaced) {
+        if is_among(&COPIED) || (is_critical && !is_among(&extension::SET_BY_ISSUER)) {
             copied.extend_from_slice(extension.encoded);
         }
     }

@@ -15,15 +15,6 @@ use super::oid::{self, Oid};
 use super::{Constraints, Names, PublicKey, extension, pem};
 
 const BYTES_MAX: usize = 32 * 1024;
-/// The extensions that are never copied from a request.
-const SET_BY_ISSUER: [Oid; 6] = [
-    oid::ALT_NAMES,
-    oid::BASIC_CONSTRAINTS,
-    oid::SUBJECT_KEY_ID,
-    oid::AUTHORITY_KEY_ID,
-    oid::AUTHORITY_ACCESS,
-    oid::CRL_POINTS,
-];
 
 /// A request with a valid signature.
 pub(crate) struct Csr {
@@ -105,7 +96,7 @@ impl Csr {
                 (Ok(oid::ALT_NAMES), ParsedExtension::ParseError { .. }) => {
                     return Err(EngineError::invalid("the CSR's alternative names are malformed"));
                 }
-                (Ok(id), _) if SET_BY_ISSUER.contains(&id) => {}
+                (Ok(id), _) if extension::SET_BY_ISSUER.contains(&id) => {}
                 (Err(_), _) | (_, ParsedExtension::ParseError { .. }) => self.has_malformed_extension = true,
                 (_, ParsedExtension::KeyUsage(usage)) => self.key_usage = Some(usage.flags),
                 (Ok(id), ParsedExtension::NameConstraints(constraints)) => {

@@ -5,6 +5,16 @@ use super::asn1::{self, constructed, identifier, primitive, sequence};
 use super::general_names::URI;
 use super::oid::{self, Oid};
 
+/// The extensions that are never copied from a request.
+pub(crate) const SET_BY_ISSUER: [Oid; 6] = [
+    oid::ALT_NAMES,
+    oid::BASIC_CONSTRAINTS,
+    oid::SUBJECT_KEY_ID,
+    oid::AUTHORITY_KEY_ID,
+    oid::AUTHORITY_ACCESS,
+    oid::CRL_POINTS,
+];
+
 pub(crate) fn encode(id: Oid, is_critical: bool, value: &[u8]) -> Vec<u8> {
     sequence(&[
         &identifier(id),

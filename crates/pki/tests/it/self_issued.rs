@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::mount::{HOUR, Mount, text};
-use crate::openssl::Openssl;
+use crate::openssl::{EC, Openssl};
 
 const SIGN: &str = "root/sign-self-issued";
 
@@ -46,6 +46,39 @@ async fn a_root_of_the_same_mount_gets_another_serial_number() {
         let stored = mount.get(&format!("cert/{}", serial_and_length(response).0)).await;
         assert_eq!(stored["certificate"], response["certificate"]);
     }
+}
+
+#[tokio::test]
+async fn expires_with_its_issuer_unless_that_permits_more() {
+    let end = |response: &Value| {
+        let (_, pem) = x509_parser::pem::parse_x509_pem(text(&response["certificate"]).as_bytes()).unwrap();
+        pem.parse_x509().unwrap().validity().not_after
+    };
+    let old = Mount::with_root(json!({"ttl": "1h"})).await;
+    let root = root_of(&Mount::with_root(json!({"common_name": "New"})).await).await;
+    for (rule, expected) in
+        [("err", &root_of(&old).await), ("truncate", &root_of(&old).await), ("permit", &root)]
+    {
+        old.post("issuer/default", json!({"leaf_not_after_behavior": rule})).await;
+        assert_eq!(end(&old.post(SIGN, root.clone()).await), end(expected), "{rule}");
+    }
+}
+
+#[tokio::test]
+async fn signs_only_the_names_that_it_has_checked() {
+    let old = Mount::with_root(json!({})).await;
+    let openssl = Openssl::new();
+    let root = |arguments: &str| {
+        let command = format!("req -x509 -nodes -keyout root.key {EC} {arguments}");
+        json!({"certificate": openssl.run(&command)})
+    };
+    old.refuse(SIGN, root("-subj /"), "has no subject").await;
+    old.refuse(SIGN, root("-subj /CN=New -addext subjectAltName=DNS:a/b"), "not a valid DNS name").await;
+    let crossed =
+        old.post(SIGN, root("-subj /CN=New -addext subjectAltName=critical,DNS:new.test,RID:1.2.3")).await;
+    openssl.write("crossed.pem", text(&crossed["certificate"]));
+    let names = openssl.run("x509 -in crossed.pem -noout -ext subjectAltName");
+    assert_eq!(Vec::from_iter(names.lines().skip(1).map(str::trim)), ["DNS:new.test"]);
 }
 
 #[tokio::test]
