@@ -1,12 +1,14 @@
-//! Asks the server whom a name means. The client only applies `--path`, and decides nothing about a short name.
+//! Asks the server whom a name means. The client only applies `--path`, and refuses a machine that an older server offers.
 
 use hyperion_vault_api::client::PathVerb;
-use hyperion_vault_core::identity::ENTITY_PREFIX;
+use hyperion_vault_core::identity::{ENTITY_PREFIX, IdentityId};
 use serde::Deserialize;
+use serde_json::Value;
 
 use crate::error::{not_found, unless_denied};
 use crate::listing::text;
 use crate::members::{LOOKUP, alias_name};
+use crate::relink::is_at;
 use crate::request::data;
 use crate::{Admin, AdminError, AuthMethod, Body, Fields, Login, Resource, Result, USERPASS};
 
@@ -84,15 +86,43 @@ impl Admin {
         // Without such an auth method, the text could be a name at another one.
         let path = method.unwrap_or(default).trim_matches('/');
         let is_there = |found: &Person| matches!(&found.target, Target::Login(login) if login.path == path);
-        Ok(self.ask_for_person(&literal.full_name).await?.filter(is_there))
+        Ok(self.ask_for_person(&literal.full_name).await?.and_then(Person::from_answer).filter(is_there))
     }
 
     async fn person_elsewhere(&self, method: Option<&str>, default: &str, name: &str) -> Result<Person> {
         let found = if method.is_none() { self.ask_for_person(name).await? } else { None };
-        Ok(found.unwrap_or_else(|| Person::at(method.unwrap_or(default), name)))
+        // An older server answers with any namesake.
+        if let Some(Found { full_name: None, path: Some(path), name: Some(alias), .. }) = &found {
+            let full_name = format!("{path}/{alias}");
+            let is_short = !name.eq_ignore_ascii_case(&full_name) && IdentityId::parse(name).is_none();
+            if is_short && !self.is_login_of_person(path, alias).await? {
+                let advice =
+                    format!("a short name means only a person's login, so use {full_name} if you mean that");
+                return Err(AdminError::NoSuchPerson { name: name.to_owned(), advice });
+            }
+        }
+        Ok(found.and_then(Person::from_answer).unwrap_or_else(|| Person::at(method.unwrap_or(default), name)))
     }
 
-    async fn ask_for_person(&self, who: &str) -> Result<Option<Person>> {
+    /// One JWT or OIDC method can serve people and machines, so the role of the last login decides if it can be read.
+    async fn is_login_of_person(&self, path: &str, name: &str) -> Result<bool> {
+        let method = self.auth_method(path).await?;
+        if !matches!(method.kind.as_str(), "jwt" | "oidc") {
+            return Ok(method.has_users() || method.has_directory());
+        }
+        let entity = self.entity_of(&method, name).await?.unwrap_or_default();
+        let mut aliases = entity.get("aliases").and_then(Value::as_array).into_iter().flatten();
+        let alias = aliases.find(|alias| is_at(alias, &method.accessor));
+        let role = match alias.and_then(|alias| alias.pointer("/metadata/role")?.as_str()) {
+            Some(role) => {
+                unless_denied(self.get::<Fields>(&format!("auth/{path}/role/{role}")).await)?.flatten()
+            }
+            None => None,
+        };
+        Ok(role.as_ref().map_or(method.kind.as_str(), |role| text(role, "role_type")) == "oidc")
+    }
+
+    async fn ask_for_person(&self, who: &str) -> Result<Option<Found>> {
         // An older server ignores `person`, and finds nobody with this ID.
         let body = Body::default().with("person", who).with("id", "none");
         let response = self.send_quietly(PathVerb::Write, LOOKUP, &[], Some(&body)).await;
@@ -100,7 +130,7 @@ impl Admin {
         let advice = response.iter().flat_map(crate::Response::warnings).next().map(ToString::to_string);
         match (data::<Found>(response, PathVerb::Write, LOOKUP)?, advice) {
             (None, Some(advice)) => Err(AdminError::NoSuchPerson { name: who.to_owned(), advice }),
-            (found, _) => Ok(found.and_then(Person::from_answer)),
+            (found, _) => Ok(found),
         }
     }
 
@@ -165,8 +195,8 @@ impl Admin {
         members: &[String],
     ) -> Result<Option<NamedEntity>> {
         if members.iter().any(|member| member == name) {
-            let full_name =
-                self.ask_for_person(name).await?.map_or_else(|| name.to_owned(), |it| it.full_name);
+            let person = self.ask_for_person(name).await?.and_then(Person::from_answer);
+            let full_name = person.map_or_else(|| name.to_owned(), |it| it.full_name);
             return Ok(Some(NamedEntity { full_name, id: name.to_owned() }));
         }
         let usual = self.person_at(method, USERPASS, name).await?;

@@ -19,18 +19,18 @@ use super::{AccessReview, Directory, Scope, Subject, SubjectKind};
 const NO_SUCH_GROUP: AppError = AppError::NotFound("no such group");
 const NO_SUCH_PERSON: AppError = AppError::NotFound("no such person");
 
-/// Whom a name can mean. A name without an auth method never means a machine's login.
+/// Whom a name can mean.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Sought {
     /// Someone who can log in, and so get access to a project.
     Current,
     /// The same, or else someone who was deleted, because they may still know secrets.
     CurrentOrFormer,
-    /// The holder of an entity, such as an owner. That can be a deleted user, an entity by its own name, or a machine by
-    /// its full name.
+    /// The holder of an entity, such as an owner. That can be a deleted user, an entity by its own name, or a machine,
+    /// whose short name every release has accepted here.
     Entity,
     /// Like `Entity`, for group members and second factors, where a short name is first of all a password user's. Such a
-    /// user counts even without an entity, and an entity without a person's login needs its full name.
+    /// user counts even without an entity, and a machine or an entity without a person's login needs its full name.
     Member,
 }
 

@@ -80,13 +80,13 @@ impl AccessReview {
         let Candidates { mut people, entity, machines, .. } = self.candidates(who, named)?;
         // An account that has never logged in has no entity, so it matters only if its name was reused.
         people.retain(|person| person.id.is_some() || person.account.is_none() || person.exact.is_some());
-        people.extend(entity);
-        if !people.is_empty() {
-            return Ok(people);
+        people.extend(entity.into_iter().chain(machines));
+        if people.is_empty() {
+            return Err(AppError::missing(format!(
+                "there is no person {who:?}; someone who uses single sign-on or LDAP must log in once first"
+            )));
         }
-        let advice = advice(&machines)
-            .unwrap_or_else(|| "someone who uses single sign-on or LDAP must log in once first".to_owned());
-        Err(AppError::missing(format!("there is no person {who:?}; {advice}")))
+        Ok(people)
     }
 
     pub(super) async fn possible_members(&self, who: &str, named: Named) -> Result<Vec<Subject>, AppError> {
@@ -145,6 +145,8 @@ impl AccessReview {
                 machines.push(subject);
             }
         }
+        // A job can often choose its name too.
+        machines.retain(|_| !is_full_name);
         let entity = collector.by_key(UniqueKey::Name(who))?;
         let entity = entity.filter(|entity| !people.iter().any(|person| person.id == Some(entity.id)));
         let entity = entity.map(|entity| collector.entity_subject(&entity)).transpose()?;

@@ -19,6 +19,7 @@ mod least_privilege;
 mod loaders;
 mod mfa;
 mod mounts;
+mod older_server;
 mod paths;
 mod people;
 mod permissions;

@@ -142,11 +142,17 @@ async fn a_short_name_means_one_person_or_nobody() {
 
 async fn never_a_machine(provider: &Provider<'_>) {
     let job = provider.job("sam").await;
-    for (line, code) in
-        [("group edit admins --add-member", 3), ("mfa enroll", 3), ("project edit shop --yes --add-owner", 1)]
-    {
-        provider.cli(&format!("{line} sam"), code, "use jwt/sam if you mean that");
+    for line in ["group edit admins --add-member", "mfa enroll"] {
+        provider.cli(&format!("{line} sam"), 3, "use jwt/sam if you mean that");
     }
+    // Every release has accepted a machine's short name for an owner.
+    for option in ["--add-owner", "--remove-owner"] {
+        provider.cli(&format!("project edit shop --yes {option} sam"), 0, "owner jwt/sam");
+    }
+    // A job with a user's full name is no owner by that name, and is not in the way of the person below.
+    provider.job("userpass/sam").await;
+    provider.cli("user create zoe --generate", 0, "");
+    provider.cli("project edit shop --yes --add-owner userpass/sam", 1, "there is no person");
     provider.cli("project grant shop sam --read prod", 3, "no such person");
 
     let sam = provider.person("sam").await;
@@ -160,7 +166,8 @@ async fn never_a_machine(provider: &Provider<'_>) {
         provider.cli(line, 0, "full name: oidc/sam");
     }
     for option in ["--add-owner", "--remove-owner"] {
-        provider.cli(&format!("project edit shop --yes {option} sam"), 0, "owner oidc/sam");
+        provider.cli(&format!("project edit shop --yes {option} sam"), 1, "use oidc/sam or jwt/sam");
+        provider.cli(&format!("project edit shop --yes {option} oidc/sam"), 0, "owner oidc/sam");
     }
     provider.cli("group edit admins --add-member jwt/sam", 0, "added jwt/sam");
     assert!(provider.is_admin(&job).await);
