@@ -68,6 +68,7 @@ SAMPLES: Object = {
     r"jwt/config jwks_url": Sample("@issuer_url/keys", KEY_SET),
     r"jwt/config jwks_ca_pem": Sample("@ca", KEY_SET),
     r".* jwt_supported_algs": ["ES256"],
+    r".* refuse_merge_requests": True,
     r".* provider_config": {"provider": "azure"},
     r".* bound_claims_type": "glob",
     r".* clock_skew_leeway": 90,

@@ -18,7 +18,7 @@ KEPT: Fields = {
     "allowed_organizational_units allowed_uri_sans display_name enable_identity_alias_metadata",
     # Groups can bring denials and second factors.
     "jwt/": "allowed_redirect_uris bound_audiences bound_claims bound_subject claim_mappings groups_claim "
-    "groups_claim_required oidc_scopes trust_unverified_emails",
+    "groups_claim_required oidc_scopes refuse_merge_requests trust_unverified_emails",
     "kubernetes/": "audience",
     "ldap/": "anonymous_group_search binddn certificate deny_null_bind dereference_aliases discoverdn groupattr "
     "groupdn groupfilter max_page_size nested_groups schema starttls upndomain url use_pre111_group_cn_behavior "

@@ -1,6 +1,6 @@
 //! This node's replica of the state. All reads and changes by use cases go through it.
 
-mod field_levels;
+pub(crate) mod field_levels;
 pub mod request;
 mod sealed_records;
 mod time;

@@ -96,6 +96,27 @@ async fn call(node: &Server, path: &str, body: Option<Value>) -> (u16, Value) {
     (response.status().as_u16(), response.json().await.unwrap_or_default())
 }
 
+/// Regression test: a GitLab role could not be written back as it was read.
+async fn accepts_only_the_implied_rule(node: &Server) {
+    let (path, field) = ("auth/jwt/role/main", "refuse_merge_requests");
+    let write = async |body: Value| call(node, path, Some(body)).await;
+    let read = async || call(node, path, None).await.1["data"].take();
+    let mut claims =
+        json!({"project_path": "a", "ref": "main", "ref_type": "branch", "ref_protected": "true"});
+    assert_eq!(write(json!({"user_claim": "sub", "bound_claims": claims})).await.0, 204);
+    let role = read().await;
+    assert_eq!(role[field], true);
+    assert_eq!(write(role).await.0, 204);
+
+    claims["project_id"] = json!("1");
+    let (status, refusal) = write(json!({"bound_claims": claims, field: true})).await;
+    assert!(status == 400 && refusal.to_string().contains("all nodes must run"), "{status} {refusal}");
+    // The older node admits merge requests from now on, so this one must not claim otherwise.
+    assert_eq!(write(json!({"bound_claims": claims})).await.0, 204);
+    assert_eq!(read().await[field], Value::Null);
+    assert_eq!(write(json!({field: false})).await.0, 204);
+}
+
 /// The first start and each refusal wait three seconds for the level to rise.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_newer_field_is_refused_until_the_last_node_is_upgraded() {
@@ -119,7 +140,7 @@ async fn a_newer_field_is_refused_until_the_last_node_is_upgraded() {
         assert!(status == 400 && refusal.to_string().contains(&reason), "{status} {refusal}");
         assert_eq!(call(&new, path, None).await.1["data"][field], false);
     };
-    tokio::join!(is_refused(cases[0]), is_refused(cases[1]));
+    tokio::join!(is_refused(cases[0]), is_refused(cases[1]), accepts_only_the_implied_rule(&new));
 
     old.stop().await.unwrap();
     let upgraded = start(&dir, &peers, "2", FEATURE_LEVEL).await;

@@ -3,7 +3,7 @@
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::form::Submission;
 use hyperion_vault_auth::{Method, Purpose, Request, Response, Route, Verb, groups};
-use hyperion_vault_core::auth::{AuthName, SettingKind};
+use hyperion_vault_core::auth::{AuthName, JwtRole, SettingKind};
 use hyperion_vault_core::policy::canonical;
 use hyperion_vault_core::policy::{Acl, Capability, Principal, Requirement, call};
 use hyperion_vault_engine::fields::Fields;
@@ -97,7 +97,10 @@ impl Logins {
         }
         let declared = method.declaration().fields_of(route);
         let fields = &nulls::clear(fields.clone(), declared);
-        self.replica.require_field_levels(declared, fields).await?;
+        // The level that this field needs depends on the role's claims, so the write checks it.
+        let mut others = declared.to_vec();
+        others.retain(|field| field.name != JwtRole::MERGE_REQUESTS_FIELD);
+        self.replica.require_field_levels(&others, fields).await?;
         let key = (mount, kind, name);
         let mut target =
             RouteTarget { logins: self, permit, route, declared, key, fields, mode, audit, warnings };

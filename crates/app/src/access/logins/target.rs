@@ -7,7 +7,7 @@ use hyperion_vault_auth::{
     AuthError, IssuedSecretId, Purpose, Route, SecretIdInput, SecretIds, Target, Verb, unknown_fields,
 };
 use hyperion_vault_core::auth::{
-    AppRole, AppRoleSecretId, AuthName, ClusterSetting, SettingKind, SettingName,
+    AppRole, AppRoleSecretId, AuthName, ClusterSetting, InertChange, JwtRole, SettingKind, SettingName,
 };
 use hyperion_vault_core::policy::call::{self, NewSecretId, SecretIdPath, SecretIdSelector};
 use hyperion_vault_core::policy::{ApiCall, Permit};
@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use super::{Logins, Mode};
 use crate::access::admin_logins::changed_trust;
 use crate::error::AppError;
+use crate::state::replica::field_levels::field_too_new;
 use crate::state::replica::request;
 
 /// Clients repeat the path parameter under these names, and handlers discard them.
@@ -148,6 +149,12 @@ impl RouteTarget<'_> {
                 None => {}
             }
         }
+        if kind == SettingKind::JwtRole
+            && self.fields.raw(JwtRole::MERGE_REQUESTS_FIELD).is_some()
+            && overrides_claims(&change(self.read()?)?)
+        {
+            logins.replica.wait_for_level(JwtRole::MERGE_REQUESTS_SINCE).await?;
+        }
         let clears_policies = self.fields.is_cleared("token_policies") || self.fields.is_cleared("policies");
         let warning = Mutex::new(None);
         let notice = Mutex::new(None);
@@ -160,6 +167,7 @@ impl RouteTarget<'_> {
             let former = old.as_ref().filter(|_| clears_policies).cloned();
             let refused = old.as_ref().and_then(implied_refusal);
             let mut new = change(old)?;
+            fit_to_level(&mut new, meta::feature_level(&*logins.replica.view())?)?;
             *notice.lock() = merge_request_notice(refused, &new);
             if let Some(former) = former {
                 *warning.lock() = logins.keep_restricting_policies((mount, name), former, &mut new)?;
@@ -176,6 +184,26 @@ impl RouteTarget<'_> {
         notice.into_inner().into_iter().for_each(request::notify);
         Ok(())
     }
+}
+
+fn overrides_claims(setting: &ClusterSetting) -> bool {
+    matches!(setting, ClusterSetting::JwtRole(role) if role.refuses_merge_requests() != role.is_for_gitlab_ref())
+}
+
+/// An older node goes by a JWT role's claims alone. Clients write back what a read has shown, so a value that agrees with
+/// the claims is accepted, but not stored.
+fn fit_to_level(setting: &mut ClusterSetting, level: u32) -> Result<(), AppError> {
+    let (field, since) = (JwtRole::MERGE_REQUESTS_FIELD, JwtRole::MERGE_REQUESTS_SINCE);
+    if level >= since {
+        return Ok(());
+    }
+    if overrides_claims(setting) {
+        return Err(field_too_new(field, since, level));
+    }
+    if let ClusterSetting::JwtRole(role) = setting {
+        role.token.inert = InertChange(vec![(field, None)]).apply(role.token.inert.take());
+    }
+    Ok(())
 }
 
 /// Whether a JWT role refuses merge requests, if only its claims decide that.
