@@ -39,7 +39,10 @@ pub enum AuditError {
     /// The write timed out. The record may still be written later.
     #[error("audit log: write timed out")]
     Stalled,
-    #[error("audit log: the disk is nearly full; the rest is reserved for revocations and deletions")]
+    #[error(
+        "audit log: the disk is nearly full; the rest is reserved for revocations and deletions; if the archive \
+         fails, see `hyperion-vault audit discard --help`"
+    )]
     Reserved,
     #[error("audit log: this node is leaving the cluster")]
     Leaving,

@@ -139,6 +139,12 @@ impl Retention {
         retention.scan()?;
         retention.files.extend(active_first_seq);
         retention.publish_boundary();
+        if !retention.is_archived && retention.excess() > 1 {
+            tracing::warn!(
+                "the audit archive is off, so the segments before record {}, which exceed VAULT_AUDIT_SEGMENTS_MAX, will be deleted",
+                retention.retention_mark.from()
+            );
+        }
         Ok(retention)
     }
 
@@ -200,7 +206,8 @@ impl Retention {
         }
     }
 
-    /// Returns a segment that has not expired, and that another process has removed or resized since the last check.
+    /// Returns a segment that another process has removed or resized since the last check, unless it has expired and no
+    /// archive waits for it.
     pub(super) fn find_changed(&mut self) -> Option<PathBuf> {
         let mut unchecked = self.lengths.range(self.check_from..);
         let changed: Vec<u64> = unchecked
@@ -215,7 +222,8 @@ impl Retention {
             self.end(*seq);
             self.publish_boundary();
         }
-        changed.into_iter().find(|seq| *seq >= kept_from).map(|seq| Segment::new(&self.active, seq).path)
+        let is_needed = |seq: &u64| *seq >= kept_from || self.awaits_archive(seq.saturating_add(1));
+        changed.into_iter().find(is_needed).map(|seq| Segment::new(&self.active, seq).path)
     }
 
     /// Returns the number of segments over the retention limit.
@@ -241,9 +249,11 @@ impl Retention {
     }
 
     /// Deletes expired segments without waiting for the next rotation, which a quiet node or a full disk never reaches.
-    /// One expired segment is normal between two rotations.
+    /// One expired segment is normal between two rotations. Without an archive, only a lack of space is a reason to hurry:
+    /// the backlog may come from a mistaken setting, which can still be corrected.
     pub(super) fn remove_backlog(&mut self, space: Space) {
-        if self.retention_mark.has_released() && (self.excess() > 1 || space.is_short()) {
+        if self.retention_mark.has_released() && (space.is_short() || (self.is_archived && self.excess() > 1))
+        {
             self.remove_old();
         }
     }

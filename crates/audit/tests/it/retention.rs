@@ -141,17 +141,45 @@ async fn until(what: &str, condition: impl Fn() -> bool) {
     polled.await.expect(what);
 }
 
-/// Regression test: after the archive was turned off, the backlog waited for a rotation, which a full disk prevents.
 #[tokio::test]
-async fn a_backlog_goes_without_a_rotation() {
+async fn an_archived_backlog_goes_without_a_rotation() {
     let directory = tempfile::tempdir().unwrap();
-    let config = AuditConfig { segments_max: 1, is_anchored: true, ..small_segments(directory.path()) };
-    written_log(&AuditConfig { is_archived: true, ..config.clone() }, 40).await;
-    let log = open(&config);
+    let config = AuditConfig { segments_max: 1, is_archived: true, ..small_segments(directory.path()) };
+    written_log(&config, 40).await;
+    let log = open(&AuditConfig { is_anchored: true, ..config });
     assert!(files(log.path()).len() > 5);
     log.release(log.kept_from());
+    log.update_archive("bucket", |archive| archive.records = Some((1, 40)));
     until("the backlog is deleted", || files(log.path()).len() == 2).await;
     assert_eq!((log.head().seq, log.stats().breaks), (40, 0));
+}
+
+/// Regression test: a start with a forgotten setting deleted the only copy of the waiting segments within a second.
+#[tokio::test]
+async fn a_start_without_the_archive_keeps_the_backlog_while_the_disk_has_room() {
+    let directory = tempfile::tempdir().unwrap();
+    let config = AuditConfig { segments_max: 1, ..small_segments(directory.path()) };
+    written_log(&AuditConfig { is_archived: true, ..config.clone() }, 40).await;
+    let log = open(&config);
+    // A discard first deletes the backlog that need not wait.
+    assert_eq!(log.discard(Some(0), String::new()).await.unwrap(), None);
+    assert_eq!(records(log.path())[0].seq, 1);
+}
+
+/// Regression test: it had expired, so its loss left no trace.
+#[tokio::test]
+async fn deleting_a_segment_that_waits_for_the_archive_is_a_break() {
+    let directory = tempfile::tempdir().unwrap();
+    let log = open(&AuditConfig { segments_max: 1, is_archived: true, ..small_segments(directory.path()) });
+    append(&log, 40).await;
+    let [archived, waiting] = [0, 1].map(|index| files(log.path()).remove(index));
+    let last_archived = ClosedSegment::list(log.path()).unwrap()[1].first_seq - 1;
+    log.update_archive("bucket", |archive| archive.records = Some((1, last_archived)));
+    // The log may have deleted it already.
+    let _ = fs::remove_file(archived);
+    fs::remove_file(&waiting).unwrap();
+    until("the loss is noticed", || log.stats().breaks > 0).await;
+    assert_eq!(log.changed_file(), Some(waiting));
 }
 
 #[tokio::test]

@@ -20,8 +20,8 @@ pub struct DiscardArgs {
     /// The node whose segments to delete [default: the node that answers]
     #[arg(long, value_name = "ID")]
     node_id: Option<u64>,
-    /// Delete no record after this one [default: as many of the oldest as the disk needs]
-    #[arg(long, value_name = "RECORD")]
+    /// Delete no record after this one of that node [default: as many of the oldest as the disk needs]
+    #[arg(long, value_name = "RECORD", requires = "node_id")]
     through: Option<u64>,
     /// Skip the confirmation prompt
     #[arg(long)]
@@ -37,7 +37,12 @@ pub(super) async fn run(args: &DiscardArgs) -> anyhow::Result<()> {
     let records = args
         .through
         .map_or_else(|| "The oldest audit records".to_owned(), |seq| format!("Audit records up to {seq}"));
-    confirm(args.yes, &format!("{records} that the archive lacks will be lost for good."), "discard")?;
+    let node = args.node_id.map_or_else(|| "the node that answers".to_owned(), |id| format!("node {id}"));
+    confirm(
+        args.yes,
+        &format!("{records} of {node} that the archive lacks will be lost for good."),
+        "discard",
+    )?;
     let answer = client.discard_audit(&AuditDiscardRequest::new(args.node_id, args.through)).await;
     print(&args.format, &answer.map_err(with_hint)?, describe)
 }

@@ -105,6 +105,7 @@ async fn a_disk_that_waiting_segments_have_filled_is_freed() {
     let fix = failing["fix"].as_str().unwrap();
     assert!(fix.contains("its disk is full in") && fix.contains("gives up records 1 to"), "{fix}");
     assert_eq!(oldest(&vault), 1, "by default, no waiting segment is deleted");
+    expect_code(&run(&vault, &["audit", "discard", "--through", "9", "--yes"]), 2, "--node-id");
     let mut words = Vec::from_iter(failing["command"].as_str().unwrap().split(' ').skip(1));
     expect_code(&run(&vault, &words), 1, "confirmation required");
     words.push("--yes");
