@@ -1,6 +1,6 @@
 //! Decides from the history of a disk's free space whether it is filling up.
 //!
-//! A share alone is no warning, because many disks stay nearly full for years. It only says how early a trend counts.
+//! Many disks stay nearly full for years, so a small share of free space counts only after a loss of space.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -14,12 +14,15 @@ const WINDOWS: [Duration; 3] = [MINUTE.saturating_mul(5), MINUTE.saturating_mul(
 const HISTORY: Duration = MINUTE.saturating_mul(4 * 60);
 /// A trend is the slowest decline among these parts of its window, so that a single jump makes none.
 const PARTS: u32 = 4;
-/// A trend is extended by at most this many times its window.
-const EXTRAPOLATION_MAX: u32 = 48;
+/// A trend is extended by at most this many times its window. On a disk with room, a few busy minutes say little.
+const EXTRAPOLATION_MAX: u32 = 12;
+const LOW_SHARE_EXTRAPOLATION_MAX: u32 = 48;
 /// How far ahead a full disk counts: a day, or a week once less than a fifth of it is free.
 const NOTICE: Duration = MINUTE.saturating_mul(24 * 60);
 const LOW_SHARE_NOTICE: Duration = NOTICE.saturating_mul(7);
 const LOW_SHARE_DIVISOR: u64 = 5;
+/// With less than a tenth free, a disk needs no trend once it has lost a quarter of the most that was free.
+const NEARLY_FULL_DIVISOR: u64 = 10;
 /// A warning outlasts its trend by this time, unless the free space grows by a quarter.
 const HOLD: Duration = MINUTE.saturating_mul(60);
 
@@ -39,6 +42,8 @@ pub(super) struct Reading {
 pub(super) enum Outlook {
     Steady,
     FullIn(Duration),
+    /// It has lost much of its free space, at whatever pace, and little is left.
+    NearlyFull,
     /// It was filling up, and has not gained space since.
     WasFilling,
 }
@@ -49,6 +54,8 @@ pub(super) struct DiskTrend {
     samples: VecDeque<(Instant, Reading)>,
     /// When the disk was last filling up, and its free bytes at that time.
     warned: Option<(Instant, u64)>,
+    /// The most that was free since the start.
+    free_bytes_max: u64,
 }
 
 impl DiskTrend {
@@ -56,6 +63,7 @@ impl DiskTrend {
     pub(super) fn resume(&mut self, now: Instant, free_bytes: u64) {
         if self.samples.is_empty() {
             self.warned = Some((now, free_bytes));
+            self.free_bytes_max = u64::MAX;
         }
     }
 
@@ -72,17 +80,24 @@ impl DiskTrend {
             self.samples.pop_front();
         }
         let is_low = reading.free_bytes < reading.total_bytes / LOW_SHARE_DIVISOR;
-        let notice = if is_low { LOW_SHARE_NOTICE } else { NOTICE };
+        let (notice, extrapolation) = if is_low {
+            (LOW_SHARE_NOTICE, LOW_SHARE_EXTRAPOLATION_MAX)
+        } else {
+            (NOTICE, EXTRAPOLATION_MAX)
+        };
         // A disk near the limit must not cross it back and forth.
         let margin = if self.warned.is_some() { 2 } else { 1 };
         let estimates = WINDOWS.into_iter().filter_map(|window| {
             let left = self.time_left(now, window, reading)?;
-            (left < notice.min(window * EXTRAPOLATION_MAX) * margin).then_some(left)
+            (left < notice.min(window * extrapolation) * margin).then_some(left)
         });
-        let soonest = estimates.min();
-        if let Some(left) = soonest {
+        let soonest = estimates.min().map(Outlook::FullIn);
+        self.free_bytes_max = self.free_bytes_max.max(reading.free_bytes);
+        let is_nearly_full = reading.free_bytes < reading.total_bytes / NEARLY_FULL_DIVISOR
+            && reading.free_bytes < self.free_bytes_max / 4 * 3;
+        if let Some(outlook) = soonest.or(is_nearly_full.then_some(Outlook::NearlyFull)) {
             self.warned = Some((now, reading.free_bytes));
-            return Outlook::FullIn(left);
+            return outlook;
         }
         self.warned = self.warned.filter(|(at, free_bytes)| {
             now.duration_since(*at) < HOLD && reading.free_bytes <= free_bytes.saturating_add(free_bytes / 4)
@@ -140,15 +155,27 @@ mod tests {
     fn a_nearly_full_disk_and_a_single_jump_are_no_trend() {
         assert_eq!(changes(600, |minute| disk(2_000 - minute % 3)), [0; 0]);
         assert_eq!(
-            changes(600, |minute| disk(if minute < 300 { 60_000 } else { 5_000 } - minute / 10)),
+            changes(600, |minute| disk(if minute < 300 { 60_000 } else { 15_000 } - minute / 10)),
             [0; 0]
         );
     }
 
     #[test]
     fn a_fast_decline_warns_within_minutes_with_the_time_left() {
-        let found = each_minute(6, |minute| disk(60_000 - 500 * minute));
-        assert_eq!(found[4..], [Outlook::Steady, Outlook::FullIn(MINUTE * 115)]);
+        let found = each_minute(6, |minute| disk(60_000 - 1_000 * minute));
+        assert_eq!(found[4..], [Outlook::Steady, Outlook::FullIn(MINUTE * 55)]);
+    }
+
+    #[test]
+    fn a_large_build_on_a_disk_with_room_is_no_trend() {
+        assert_eq!(changes(300, |minute| disk(60_000 - 500 * minute.min(20))), [0; 0]);
+    }
+
+    #[test]
+    fn a_fall_below_a_tenth_warns_without_a_trend_until_space_is_added() {
+        let jump = |minute: u64| disk(if (3..200).contains(&minute) { 1_000 } else { 60_000 });
+        assert_eq!(changes(300, jump), [3, 200]);
+        assert_eq!(each_minute(200, jump)[199], Outlook::NearlyFull);
     }
 
     #[test]
@@ -173,6 +200,7 @@ mod tests {
     fn a_log_counts_only_if_it_will_not_stop_in_time() {
         for (log_max, expected) in [(Some(4_000), &[][..]), (Some(9_000), &[5][..]), (None, &[5][..])] {
             let growing = |minute: u64| Reading {
+                total_bytes: 30_000 * MIB,
                 log_bytes: 100 * minute * MIB,
                 log_bytes_max: log_max.map(|max: u64| max * MIB),
                 ..disk(6_000 - 100 * minute)
@@ -183,9 +211,13 @@ mod tests {
 
     #[test]
     fn a_restart_ends_a_warning_only_if_space_was_added() {
-        for (free, expected) in [(5_000, Outlook::WasFilling), (9_000, Outlook::Steady)] {
+        for (before, free, expected) in [
+            (15_000, 15_000, Outlook::WasFilling),
+            (5_000, 5_000, Outlook::NearlyFull),
+            (5_000, 15_000, Outlook::Steady),
+        ] {
             let mut trend = DiskTrend::default();
-            trend.resume(Instant::now(), 5_000 * MIB);
+            trend.resume(Instant::now(), before * MIB);
             assert_eq!(trend.observe(Instant::now(), disk(free)), expected);
         }
     }

@@ -96,7 +96,7 @@ impl Disk<'_> {
         let margin = if open.is_some() { self.free_bytes_min / 8 } else { 0 };
         let trend = match outlook {
             Outlook::Steady if free_bytes >= self.free_bytes_min + margin => return None,
-            Outlook::Steady => String::new(),
+            Outlook::Steady | Outlook::NearlyFull => String::new(),
             Outlook::FullIn(left) => format!(", and is full in {} at the present rate", roughly(left)),
             Outlook::WasFilling => ", and was filling up within the last hour".to_owned(),
         };
