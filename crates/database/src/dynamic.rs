@@ -21,6 +21,10 @@ use crate::{Context, connection};
 /// As in Vault, `{{expiration}}` is later than the end of the lease, to allow for differences between clocks.
 const EXPIRATION_MARGIN: Seconds = Seconds::new(5);
 
+/// Limits the attempts of a creation whose plaintext password was spent on a conflict with another client.
+const CREATION_ATTEMPTS_MAX: u32 = 8;
+const REPEAT_WITHIN: Seconds = Seconds::new(5);
+
 // The host revokes a pending lease after this time, so its account must not appear later.
 const _: () = assert!(START_WITHIN.get() + CALL_SECONDS_MAX <= LEASE_SETUP_MAX.get());
 
@@ -76,7 +80,7 @@ pub(crate) async fn create(
         return Err(EngineError::Invalid(format!("role {name:?} has no creation_statements")));
     }
     let Username { name: username, is_unique } = username::generate(host, &config.value, name, display_name)?;
-    let password = generate_password(host, &config.value.password_policy)?;
+    let mut password = generate_password(host, &config.value.password_policy)?;
     let transaction = if is_unique {
         Transaction::default()
     } else {
@@ -86,12 +90,25 @@ pub(crate) async fn create(
     let began_at = host.now();
     let lease =
         host.begin_lease(new_lease(name, role, username.as_str())?, config.require(transaction)).await?;
-    let plaintext = plaintext(&password);
     let expires_at = valid_until(host, &lease);
-    let create = |login| {
-        start_in_time(host, began_at, accounts.create(login, &creation, &username, &plaintext, expires_at))
+    let mut attempts = 1;
+    let created = loop {
+        let plaintext = plaintext(&password);
+        let create = |login| {
+            start_in_time(
+                host,
+                began_at,
+                accounts.create(login, &creation, &username, &plaintext, expires_at),
+            )
+        };
+        let created = logins.call(create).await;
+        let can_repeat = attempts < CREATION_ATTEMPTS_MAX && host.now() < began_at.plus(REPEAT_WITHIN);
+        if !(can_repeat && created.as_ref().is_err_and(|error| error.is_contended && error.is_rolled_back)) {
+            break created;
+        }
+        password = generate_password(host, &config.value.password_policy)?;
+        attempts += 1;
     };
-    let created = logins.call(create).await;
     // Only a creation shows whether a primary accepts writes. If there is none, the probe blames the connection instead.
     let concerns_role = created
         .as_ref()

@@ -56,7 +56,8 @@ pub trait OpenSession: Send {
 /// Changes the passwords of existing accounts. In MySQL, a `username` of the form `'app'@'10.%'` selects one client host.
 ///
 /// A change may have taken effect even if its call fails or is cancelled, but not later than [`CALL_SECONDS_MAX`] after
-/// the call began. The `detail` of an error contains no password and may be shown to the client.
+/// the call began, unless its commit is waiting: see [`Passwords::check_settled`]. The `detail` of an error contains no
+/// password and may be shown to the client.
 pub trait Passwords: Send + Sync + 'static {
     /// Runs the rotation statements, or the default ones if there are none. Use [`crate::rotation::rotate_account`]
     /// instead of calling this directly.
@@ -92,6 +93,12 @@ pub trait Passwords: Send + Sync + 'static {
         connection: &'a Connection,
         username: &'a DatabaseIdentifier,
     ) -> BoxFuture<'a, Result<Inspection, DatabaseError>>;
+
+    /// Logs in to the primary, and fails if the commit of an earlier call has not finished. The default is for servers
+    /// whose commits never wait.
+    fn check_settled<'a>(&'a self, connection: &'a Connection) -> BoxFuture<'a, Result<(), DatabaseError>> {
+        Box::pin(async move { self.inspect(connection, &connection.login().username).await.map(drop) })
+    }
 }
 
 /// Also creates and removes accounts.

@@ -49,12 +49,15 @@ pub struct DatabaseError {
     pub detail: String,
     /// Whether the call was a change that certainly had no effect, and cannot have one later.
     pub is_rolled_back: bool,
+    /// Whether a statement with a plaintext password conflicted with another client or waited for it. The server may
+    /// have logged that password, so only the caller can repeat the change, with another.
+    pub is_contended: bool,
 }
 
 impl DatabaseError {
     #[must_use]
     pub fn new(fault: RotationFault, detail: impl Into<String>) -> DatabaseError {
-        DatabaseError { fault, detail: detail.into(), is_rolled_back: false }
+        DatabaseError { fault, detail: detail.into(), is_rolled_back: false, is_contended: false }
     }
 
     fn rolled_back(self) -> DatabaseError {
@@ -79,14 +82,14 @@ impl DatabaseError {
     fn needing(self, privilege: &str) -> DatabaseError {
         match self.fault {
             RotationFault::NotPermitted => {
-                DatabaseError::new(self.fault, format!("{}; it needs {privilege}", self.detail))
+                DatabaseError { detail: format!("{}; it needs {privilege}", self.detail), ..self }
             }
             _ => self,
         }
     }
 
     fn with_context(self, context: &str) -> DatabaseError {
-        DatabaseError::new(self.fault, format!("{context}: {}", self.detail))
+        DatabaseError { detail: format!("{context}: {}", self.detail), ..self }
     }
 
     /// Attributes the error to the custom statement with this index.

@@ -48,7 +48,9 @@ mod session;
 mod terminate;
 mod tls;
 mod transaction;
+mod unfinished;
 
 pub(crate) use self::logging::log_settings;
 pub(crate) use self::privileges::inspect;
 pub(crate) use self::revoke::revoke;
+pub(crate) use self::unfinished::check_settled;

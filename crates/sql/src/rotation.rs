@@ -45,7 +45,9 @@ pub async fn rotate_account(
         return Ok(Evidence::Undisputed);
     }
     if is_retry && connection.sends_plaintext() {
-        return Err(before.err().unwrap_or_else(unsettled));
+        before?;
+        passwords.check_settled(connection).await?;
+        return Err(unsettled());
     }
     if let Err(error) = passwords.set_password(connection, statements, username, password).await {
         if error.fault == RotationFault::PasswordRefused
@@ -91,22 +93,22 @@ pub fn unsettled() -> DatabaseError {
 }
 
 /// Finds out whether an attempt with an unknown outcome has set `password`.
+///
+/// A rejected login alone does not show that it has not: the account may have expired, or the commit may still be waiting.
 pub async fn is_in_effect(
     passwords: &dyn Passwords,
     connection: &Connection,
     username: &DatabaseIdentifier,
     password: &Plaintext,
 ) -> Result<bool, DatabaseError> {
-    let probe = || passwords.probe_password(connection, username, password);
-    match probe().await {
-        Ok(verification) => Ok(verification == Verification::Accepted),
+    // This comes first, so that a commit cannot finish unnoticed between the two.
+    let settled = passwords.check_settled(connection).await;
+    match passwords.probe_password(connection, username, password).await {
+        Ok(Verification::Accepted) => Ok(true),
         Err(error) if connection.logs_in_as(username) => Err(error),
-        // If the server works and still allows no test, no retry could test this password either. Nobody has received it,
-        // and the connection can set the next one whatever the account has.
-        Err(_) => {
-            passwords.inspect(connection, username).await?;
-            Ok(probe().await == Ok(Verification::Accepted))
-        }
+        // If the server works and still allows no test, no retry could test this password either. The connection can set
+        // the next one whatever the account has.
+        Ok(Verification::Refused) | Err(_) => settled.map(|()| false),
     }
 }
 

@@ -226,6 +226,10 @@ impl Passwords for FaultyServers {
     ) -> BoxFuture<'a, Changed<Inspection>> {
         self.real.inspect(server, name)
     }
+
+    fn check_settled<'a>(&'a self, server: &'a Connection) -> BoxFuture<'a, Changed> {
+        self.real.check_settled(server)
+    }
 }
 
 impl Accounts for FaultyServers {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::Verb::{Read, Write};
 use hyperion_vault_engine::{OutsideService, PasswordLogging};
 use hyperion_vault_fixtures::postgres_server::Server;
@@ -105,6 +106,63 @@ async fn unanswered_password_is_kept_if_in_effect_and_never_sent_again() {
     }
     fixture.write("rotate-role/app", Value::Null).await;
     assert!(fixture.read("static-creds/app").await["warnings"].is_null());
+}
+
+async fn until(server: &Server, condition: &str) {
+    while server.sql(&format!("SELECT {condition}")) != "t" {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Regression test: the vault discarded its own new password because a login with it failed, and so locked itself out.
+#[tokio::test]
+async fn own_password_is_kept_while_its_commit_waits_or_its_account_has_expired() {
+    const WAITS: &str = "EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep')";
+    let (fixture, server) = sending_plaintext().await;
+    let require_standby = |name: &str| {
+        server.sql(&format!("ALTER SYSTEM SET synchronous_standby_names = '{name}'"));
+        server.sql("SELECT pg_reload_conf()");
+    };
+    let retry = async |cause: &str| {
+        let failed = fixture.host.advance(&fixture.engine, Seconds::new(60)).await.unwrap_err();
+        assert!(failed.to_string().contains(cause), "{failed}");
+    };
+    require_standby("absent");
+    // Returns once the checkpointer, which announces this setting to the other processes, has read it.
+    server.sql("CHECKPOINT");
+    tokio::select! {
+        _ = fixture.call(Write, "rotate-root/db", Value::Null) => panic!("the commit did not wait"),
+        () = until(&server, WAITS) => {}
+    }
+    retry("check its synchronous standbys").await;
+    require_standby("");
+    until(&server, &format!("NOT {WAITS}")).await;
+
+    server.sql("ALTER ROLE vault VALID UNTIL '2000-01-01'");
+    retry("password authentication failed").await;
+    server.sql("ALTER ROLE vault VALID UNTIL 'infinity'");
+    fixture.advance(60).await;
+    assert_eq!(logged_passwords(&server, "vault").len(), 1);
+    fixture.write("static-roles/app", static_role("app")).await;
+}
+
+/// Regression test: the request failed, because its password could not be sent again.
+#[tokio::test]
+async fn creation_is_repeated_with_another_password_after_a_conflict() {
+    let (fixture, server) = sending_plaintext().await;
+    server.sql("CREATE TABLE orders (); ALTER TABLE orders OWNER TO vault");
+    let joined = format!(r#"DO $$ BEGIN {CREATE}; GRANT SELECT ON orders TO "{{{{name}}}}"; END $$"#);
+    fixture.write("roles/joined", json!({"db_name": "db", "creation_statements": joined})).await;
+    server.sql("ALTER ROLE vault SET log_statement = 'none'");
+    let mut held = server.hold("BEGIN; GRANT SELECT ON orders TO app");
+    // Commits as soon as the vault waits for it.
+    held.send(
+        "DO $$ BEGIN FOR i IN 1..3000 LOOP EXIT WHEN EXISTS (SELECT FROM pg_locks WHERE NOT granted); \
+         PERFORM pg_sleep(0.01); END LOOP; END $$; COMMIT;",
+    );
+    let (name, password) = fixture.credentials("creds/joined").await;
+    assert!(server.can_log_in(&name, &password));
+    assert!(server.log().contains("tuple concurrently updated") && !server.log().contains(&password));
 }
 
 #[tokio::test]

@@ -230,6 +230,17 @@ impl Passwords for DatabaseServers {
             .await
         })
     }
+
+    fn check_settled<'a>(&'a self, connection: &'a Connection) -> BoxFuture<'a, Result<(), DatabaseError>> {
+        Box::pin(async move {
+            let turn = self.turn(connection, Queue::Requests).await?;
+            turn.run(
+                postgres::check_settled(turn.endpoint()).boxed(),
+                mysql::accounts::verify_connection(turn.endpoint()).boxed(),
+            )
+            .await
+        })
+    }
 }
 
 impl Accounts for DatabaseServers {

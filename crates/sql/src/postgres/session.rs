@@ -25,7 +25,7 @@ use crate::STATEMENT_SECONDS_MAX;
 use crate::accounts::{Dialect, Endpoint, OpenSession, identifier};
 
 /// Identifies the vault in `pg_stat_activity` and the server log.
-const APPLICATION_NAME: &str = "hyperion-vault";
+pub(super) const APPLICATION_NAME: &str = "hyperion-vault";
 /// Timeout for closing a session gracefully.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Server-side idle timeout, in case the vault disappears mid-transaction. Longer than any transaction it runs.

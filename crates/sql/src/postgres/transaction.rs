@@ -160,9 +160,13 @@ async fn run_custom(
             session.execute("SAVEPOINT custom").await?;
         }
         let result = if statement.has_password && call.endpoint.connection.sends_plaintext() {
-            // The server logs a statement that fails, so this one is not repeated even after a conflict.
+            // The server logs a statement that fails, so a conflict is left to the caller, who has other passwords.
             let result = session.run_with_password(&statement.sql, PostgresError::classify_statement).await;
-            result.map_err(|error| StepError::Failed(error.into()))
+            result.map_err(|error| {
+                let is_contended =
+                    matches!(error, PostgresError::Conflict { .. } | PostgresError::StatementTimedOut { .. });
+                StepError::Failed(DatabaseError { is_contended, ..error.into() })
+            })
         } else {
             session.run(&statement.sql).await.map_err(StepError::from)
         };

@@ -220,8 +220,12 @@ impl Secrets {
         let applied = logins
             .call(|login| rotate_account(passwords, login, &statements, &role, &password, is_retry))
             .await;
+        // An account that refuses its own login may have the pending password already, for example after a restore.
+        let is_own = logins.current.logs_in_as(&role);
         applied.map_err(|error| AttemptError {
-            discards_password: error.is_rolled_back && logins.current.sends_plaintext(),
+            discards_password: error.is_rolled_back
+                && logins.current.sends_plaintext()
+                && !(is_own && error.fault == RotationFault::LoginRefused),
             ..error.into()
         })?;
         reached("rotation", "applied").await;
