@@ -137,7 +137,8 @@ impl Frontend for NativeApi {
     }
 
     fn handle<'a>(&'a self, endpoint: Endpoint, call: &'a mut Call) -> BoxFuture<'a, HandlerResult> {
-        if let Err(error) = mount::select(&self.secret_mounts, endpoint, call) {
+        let checked = call.refuse_help_on_changes().map_err(RequestError::from);
+        if let Err(error) = checked.and_then(|()| mount::select(&self.secret_mounts, endpoint, call)) {
             return Box::pin(async { Err(error) });
         }
         if endpoint.spec().takes_idempotency_key && call.has_idempotency_key() {

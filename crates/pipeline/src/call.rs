@@ -285,6 +285,19 @@ impl Call {
         self.query([]).map(|_: [Option<String>; 0]| ())
     }
 
+    /// Refuses a change that has Vault's parameter `help`, for frontends that have no help. Some of their routes ignore
+    /// unknown parameters, and would make the change.
+    ///
+    /// # Errors
+    /// [`AppError::Rejected`].
+    pub fn refuse_help_on_changes(&self) -> Result<(), AppError> {
+        if self.method.is_safe() || !self.raw_query().split('&').any(|pair| parameter_name(pair) == "help") {
+            return Ok(());
+        }
+        let message = "unknown query parameter: only paths of the Vault API have help".to_owned();
+        Err(AppError::Rejected(ErrorCode::UnknownParameter, message))
+    }
+
     /// Parses and removes `?consistency=`, if the route accepts it.
     pub(crate) fn take_consistency(&mut self) -> Result<Option<Consistency>, AppError> {
         let level = if self.takes_consistency { self.take_parameter(CONSISTENCY)? } else { None };

@@ -53,6 +53,11 @@ async fn help_performs_nothing_and_is_audited_as_help() {
     api.fetch(ADMIN, "sys/mounts/transit", 200).await;
     // The native API has no help, and refuses the parameter.
     expect(api.0.admin(Method::DELETE, "/v1/secrets/shop?help=1"), 400).await;
+    let project = json!({"environments": [{"name": "dev"}]});
+    api.0.expect(Method::PUT, "/v1/admin/projects/blog", project, 200).await;
+    let token = json!({"name": "web", "access": {"dev": "read"}});
+    let refusal = api.0.expect(Method::POST, "/v1/admin/projects/blog/tokens?help=1", token, 400).await;
+    assert!(refusal.to_string().contains("have help"), "{refusal}");
 }
 
 #[tokio::test]
