@@ -91,7 +91,7 @@ def refuses_without_sudo(site: Site) -> None:
         refusal = "none"
     except RequestError as error:
         refusal = str(error)
-    assert "/root/sign-self-issued\nCode: 403" in refusal, refusal
+    assert "root/sign-self-issued\nCode: 403" in refusal, refusal
     assert site.active_root() == root
     assert site.verifies(site.new_leaf(), root)
 
