@@ -159,6 +159,29 @@ fn every_new_version_of_a_secret_in_use_survives_an_outage() {
     });
 }
 
+/// Regression test: a rename was followed only if it moved one secret, to a name that sorts before the old one.
+#[test]
+fn renamed_environments_and_projects_survive_an_outage() {
+    with_follower(5, 300, |scenario, follower| async move {
+        let s = &scenario;
+        let environments = json!({"environments": [{"name": "dev"}, {"name": "prod"}]});
+        s.change("PUT /v1/admin/projects/shop", environments).await?;
+        s.put("shop/dev", "unread").await?;
+        s.put("shop/prod", "read").await?;
+        sleep(SECOND).await;
+        s.expect_everywhere("shop/prod", "read").await?;
+        for (project, rename, name) in [
+            ("shop", json!({"environment": "prod", "to": "stage"}), "shop/stage"),
+            ("shop", json!({"to": "mall"}), "mall/stage"),
+            ("mall", json!({"to": "store"}), "store/stage"),
+        ] {
+            s.change(&format!("POST /v1/admin/projects/{project}/rename"), rename).await?;
+            s.in_outage("a rename", s.expect_everywhere(name, "read")).await?;
+        }
+        s.in_outage("all renames", s.expect(&follower, "store/dev", None)).await
+    });
+}
+
 #[test]
 fn rotated_secret_and_replaced_mount_key_survive_an_outage() {
     with_follower(2, 300, |scenario, follower| async move {

@@ -4,6 +4,7 @@
 //! engines, and a snapshot can skip part of it. So after any change of the state, the job also compares the key of
 //! every secret in use with the stored one.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +27,7 @@ const COMPARISON_INTERVAL: Duration = Duration::from_millis(500);
 /// A round compares this many secrets, or fewer large ones. With the pause between rounds, that is 2,000 a second.
 const ROUND_SECRETS_MAX: usize = 40;
 const ROUND_BYTES_MAX: usize = 1 << 20;
+const UNPAIRED_MAX: usize = 1_024;
 
 pub struct KeyFollower {
     unwrapper: Arc<EarlyUnwrapper>,
@@ -37,10 +39,39 @@ pub struct KeyFollower {
 struct Progress {
     /// The last entry of the change log that is accounted for.
     sequence: Option<u64>,
+    moves: Moves,
     /// When the latest comparison began, and at which applied index.
     compared: Option<(Instant, u64)>,
     /// The next secret of the comparison that is under way.
     next: Option<SecretName>,
+}
+
+/// Finds the two entries of each move in the change log. They have the same time and version. The rename of a project
+/// or an environment logs its entries in the order of their names, which is the same for the old and the new ones.
+#[derive(Default)]
+struct Moves {
+    unpaired: VecDeque<Change>,
+}
+
+impl Moves {
+    /// Returns the old and the new name, if this entry can be the second of a move.
+    fn pair(&mut self, change: &Change) -> Option<(SecretName, SecretName)> {
+        if !matches!(change.kind, ChangeKind::Created | ChangeKind::Deleted) {
+            return None;
+        }
+        if self.unpaired.back().is_some_and(|last| last.at != change.at) {
+            self.unpaired.clear();
+        }
+        let is_partner = |other: &Change| other.kind != change.kind && other.version == change.version;
+        let Some(position) = self.unpaired.iter().position(is_partner) else {
+            if self.unpaired.len() < UNPAIRED_MAX {
+                self.unpaired.push_back(change.clone());
+            }
+            return None;
+        };
+        let (own, other) = (change.name.clone(), self.unpaired.remove(position)?.name);
+        Some(if change.kind == ChangeKind::Deleted { (own, other) } else { (other, own) })
+    }
 }
 
 impl KeyFollower {
@@ -53,7 +84,7 @@ impl KeyFollower {
     fn advance(&self) -> Option<u64> {
         let progress = &mut *self.progress.lock();
         let (view, index) = self.unwrapper.replica.view_at();
-        let followed = self.follow(&*view, &mut progress.sequence);
+        let followed = self.follow(&*view, progress);
         // After an error, the next round starts at the end of the log.
         let is_current = report_unlisted("failed to read the change log", followed).unwrap_or(true);
         self.compare(progress, index);
@@ -61,28 +92,29 @@ impl KeyFollower {
     }
 
     /// Reads a page of the change log, and returns whether that was the last.
-    fn follow(&self, rows: &dyn Rows, sequence: &mut Option<u64>) -> Result<bool, StateFault> {
-        let known = sequence.take();
+    fn follow(&self, rows: &dyn Rows, progress: &mut Progress) -> Result<bool, StateFault> {
+        let EarlyUnwrapper { in_use, queue, .. } = &*self.unwrapper;
+        let known = progress.sequence.take();
         let bounds = changes::bounds(rows)?;
         let after = known.unwrap_or(bounds.last).max(bounds.trimmed).max(bounds.restored).min(bounds.last);
         let last = bounds.last.min(after.saturating_add(PAGE_ROWS as u64));
         if after < last {
-            // With one more entry, in case the page ends between the two of a move.
-            let page = changes::range(rows, after, bounds.last.min(last.saturating_add(1)))?;
-            for (position, change) in page.iter().enumerate().take(PAGE_ROWS) {
-                if let Some(next) = page.get(position + 1)
-                    && self.unwrapper.in_use.contains(&next.name)
-                    && is_move(rows, change, next)?
+            for change in changes::range(rows, after, last)? {
+                // Unlike a new secret or a copy, a move keeps the time of creation.
+                if let Some((from, to)) = progress.moves.pair(&change)
+                    && in_use.contains(&from)
+                    && secrets::get(rows, &to)?.is_some_and(|secret| secret.created_at < change.at)
                 {
-                    self.unwrapper.in_use.follow_move(&next.name, &change.name);
+                    in_use.follow_move(&from, &to);
+                    queue.push(Cause::Change, to);
                 }
                 // The unwrapper reads the version, once for any number of changes.
-                if has_new_key(change.kind) && self.unwrapper.in_use.contains(&change.name) {
-                    self.unwrapper.queue.push(Cause::Change, change.name.clone());
+                if has_new_key(change.kind) && in_use.contains(&change.name) {
+                    queue.push(Cause::Change, change.name);
                 }
             }
         }
-        *sequence = Some(last);
+        progress.sequence = Some(last);
         Ok(last == bounds.last)
     }
 
@@ -110,13 +142,6 @@ fn has_new_key(kind: ChangeKind) -> bool {
         ChangeKind::Created | ChangeKind::Updated | ChangeKind::Rotated | ChangeKind::Undeleted => true,
         ChangeKind::Deleted | ChangeKind::Metadata => false,
     }
-}
-
-/// A move logs the new name and then the old one. Unlike a new secret or a copy, it keeps the time of creation.
-fn is_move(rows: &dyn Rows, to: &Change, from: &Change) -> Result<bool, StateFault> {
-    let is_pair = (to.kind, from.kind) == (ChangeKind::Created, ChangeKind::Deleted)
-        && (to.at, to.version) == (from.at, from.version);
-    Ok(is_pair && secrets::get(rows, &to.name)?.is_some_and(|secret| secret.created_at < to.at))
 }
 
 impl Job for KeyFollower {
