@@ -13,6 +13,10 @@ use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::secret::SealedVersion;
 use parking_lot::Mutex;
 
+/// How often per period a pending key is offered to the cache again, because no read refreshes it. The cache makes a
+/// call only late in the key's lifetime.
+const PENDING_CHECKS_PER_PERIOD: u32 = 5;
+
 /// Tells one wrapped key from another, and reveals nothing about either.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyHash(u64);
@@ -53,9 +57,14 @@ struct Entry {
     /// The keys that were last unwrapped, or tried. They may have left the cache since.
     current: Option<KeyHash>,
     pending: Option<KeyHash>,
+    pending_set_at: Instant,
 }
 
 impl Entry {
+    fn new(used_at: Instant, current: Option<KeyHash>) -> Entry {
+        Entry { used_at, current, pending: None, pending_set_at: used_at }
+    }
+
     fn key(&mut self, stage: Stage) -> &mut Option<KeyHash> {
         match stage {
             Stage::Current => &mut self.current,
@@ -78,12 +87,15 @@ impl SecretsInUse {
         if let Some(entry) = entries.get_mut(name) {
             *needs_check |= key.is_some_and(|key| entry.current.replace(key) != Some(key));
             *needs_check |= used_at - std::mem::replace(&mut entry.used_at, used_at) >= self.period;
+            if used_at - entry.pending_set_at >= self.period / PENDING_CHECKS_PER_PERIOD {
+                *needs_check |= entry.pending.take().is_some();
+            }
             return;
         }
         // A check also makes room, by removing the secrets that are no longer in use.
         *needs_check = true;
         if entries.len() < self.entries_max {
-            entries.insert(name.clone(), Entry { used_at, current: key, pending: None });
+            entries.insert(name.clone(), Entry::new(used_at, key));
         }
     }
 
@@ -95,7 +107,7 @@ impl SecretsInUse {
             entries.remove(from);
         }
         let used_at = entries.get(to).map_or(moved, |entry| entry.used_at.max(moved));
-        entries.insert(to.clone(), Entry { used_at, current: None, pending: None });
+        entries.insert(to.clone(), Entry::new(used_at, None));
     }
 
     #[must_use]
@@ -115,6 +127,9 @@ impl SecretsInUse {
         let state = &mut *self.state.lock();
         if let Some(entry) = state.entries.get_mut(name) {
             *entry.key(stage) = key;
+            if stage == Stage::Pending {
+                entry.pending_set_at = Instant::now();
+            }
             state.needs_check |= key.is_none();
         }
     }
@@ -143,5 +158,50 @@ impl SecretsInUse {
 
     fn is_live(&self, entry: &Entry) -> bool {
         entry.used_at.elapsed() < self.period
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    const PERIOD: Duration = Duration::from_secs(300);
+    const CURRENT: KeyHash = KeyHash(1);
+    const NEXT: KeyHash = KeyHash(2);
+
+    /// Regression test: followers lost the key of a rotation that stayed pending for longer than the cache's lifetime.
+    #[tokio::test(start_paused = true)]
+    async fn reads_keep_the_pending_key_ready() {
+        let in_use = SecretsInUse::new(PERIOD, 10);
+        let name = SecretName::parse("db").unwrap();
+        let is_due_after_read = || {
+            in_use.record(&name, Some(CURRENT));
+            (in_use.take_needs_check(), in_use.lacks(&name, Stage::Pending, NEXT))
+        };
+        for _ in 0..3 {
+            assert_eq!(is_due_after_read(), (true, true));
+            in_use.set_key(&name, Stage::Pending, Some(NEXT));
+            advance(PERIOD / 10).await;
+            assert_eq!(is_due_after_read(), (false, false));
+            advance(PERIOD / 10).await;
+        }
+        advance(PERIOD).await;
+        assert!(!in_use.lacks(&name, Stage::Pending, KeyHash(3)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn full_list_admits_a_secret_once_another_is_out_of_use() {
+        let in_use = SecretsInUse::new(PERIOD, 1);
+        let [old, new] = ["old", "new"].map(|name| SecretName::parse(name).unwrap());
+        in_use.record(&old, Some(CURRENT));
+        in_use.record(&new, Some(CURRENT));
+        assert!(in_use.keep_if_in_use(&old) && !in_use.contains(&new));
+        advance(PERIOD).await;
+        assert!(!in_use.keep_if_in_use(&old));
+        in_use.record(&new, Some(CURRENT));
+        assert!(in_use.lacks(&new, Stage::Current, NEXT));
     }
 }
