@@ -52,7 +52,7 @@ impl AccessRecord {
         let mut uses = Vec::new();
         for (scanned, row) in store.scan(&table).enumerate() {
             if let Row::Reads(path, span, _, score) = row?
-                && started_at.ms_since(span.last.time) < AGE_MS_MAX
+                && is_recent(span.last.time, started_at, store.now)
             {
                 let last = span.last.time;
                 uses.push(Use { path, last, score: score.unwrap_or(Score::of(1, last)) });
@@ -71,6 +71,11 @@ impl AccessRecord {
         let transfers = self.recorded(BTreeSet::new())?.transfers()?;
         Ok(ranked(uses, &transfers, started_at, period, limit))
     }
+}
+
+/// A read that a wrong clock has dated far ahead would otherwise count at every start until then.
+fn is_recent(read_at: Timestamp, started_at: Timestamp, now: Timestamp) -> bool {
+    started_at.ms_since(read_at) < AGE_MS_MAX && read_at.ms_since(now) < AGE_MS_MAX
 }
 
 fn ranked(
@@ -143,6 +148,12 @@ mod tests {
         assert_eq!(ranked(uses(), &[], minute(400), TTL, 1), ["/s/often"]);
         let with_new_read = uses().into_iter().chain([read("/s/new", 1, 401)]).collect();
         assert_eq!(ranked(with_new_read, &[], minute(400), TTL, 10).len(), all.len() + 1);
+    }
+
+    #[test]
+    fn ignores_reads_far_from_the_present() {
+        let counts = |at| is_recent(minute(at), minute(5_000), minute(5_010));
+        assert_eq!([3_000, 4_000, 5_005, 7_000].map(counts), [false, true, true, false]);
     }
 
     #[test]
