@@ -367,13 +367,13 @@ fn visible_versions(settings: &HistorySettings, mount: &SecretsMount) -> u64 {
     if settings.versions_max.or(mount.versions_max).is_some() { u64::MAX } else { VISIBLE_VERSIONS_DEFAULT }
 }
 
-/// Returns whether a version is among the latest `visible` and is not pending.
 fn is_current_deleted(view: &View, name: &SecretName, now: Timestamp) -> Result<bool, AppError> {
     let Some(secret) = secrets::get(&**view, name)? else { return Ok(false) };
     let current = versions::describe(&**view, name, secret.current, now)?;
     Ok(current.and_then(|(_, version)| version.deleted_at).is_some_and(|at| at <= now))
 }
 
+/// Returns whether a version is among the latest `visible` and is not pending.
 fn is_visible(number: VersionNumber, secret: &Secret, visible: u64) -> bool {
     let current = secret.current.get();
     number.get() <= current && number.get().saturating_add(visible) > current
