@@ -5,7 +5,6 @@
 
 mod any_certificate;
 mod used_names;
-mod validity;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,6 +17,8 @@ use arc_swap::ArcSwap;
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::text_file::{TextFileError, decode_pem};
 use hyperion_vault_core::time::Timestamp;
+pub use hyperion_vault_trust::Invalid;
+use hyperion_vault_trust::Validity;
 use parking_lot::Mutex;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::PemObject;
@@ -31,8 +32,6 @@ use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
 use sha2::{Digest, Sha256};
 pub use used_names::covers;
 use used_names::{Recorder, UsedNames};
-pub use validity::Invalid;
-use validity::Validity;
 use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
 use zeroize::Zeroizing;

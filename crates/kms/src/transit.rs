@@ -17,7 +17,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::BoxFuture;
-use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_core::ports::{Clock, Entropy};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::{DataKey, EncryptionContext, KEY_BYTES};
 use serde::Deserialize;
@@ -79,9 +79,9 @@ struct KeyVersions {
 impl TransitProvider {
     /// Makes no network requests and reads no file. Errors surface on the first call.
     #[must_use]
-    pub fn new(config: TransitConfig, entropy: Arc<dyn Entropy>) -> TransitProvider {
+    pub fn new(config: TransitConfig, entropy: Arc<dyn Entropy>, clock: Arc<dyn Clock>) -> TransitProvider {
         let TransitConfig { address, login, credential, key, namespace, tls } = config;
-        let session = Session::new(Client::new(address, namespace, tls), login, credential);
+        let session = Session::new(Client::new(address, namespace, tls, clock), login, credential);
         TransitProvider { session, key, renewal: TokenRenewal::default(), entropy }
     }
 

@@ -1,7 +1,8 @@
-//! The TLS configuration of outbound clients.
+//! The TLS configuration of outbound clients, and the validity of certificate chains.
 
 mod hint;
 mod pinned;
+mod validity;
 mod verifier;
 
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use rustls::{ClientConfig, RootCertStore};
 
 pub use self::hint::{PRIVATE_CA_NAME, ca_hint};
 pub use self::pinned::PinnedCa;
+pub use self::validity::{Invalid, Validity};
 use self::verifier::Trust;
 
 /// Messages never quote the file, which may contain a private key.
@@ -65,6 +67,11 @@ impl Identity {
     pub fn parse(chain: &[u8], key: &[u8]) -> Result<Identity, TrustError> {
         let key = PrivateKeyDer::from_pem_slice(&decode_pem(key)?).map_err(|_| TrustError::NoKey)?;
         Ok(Identity(parse_certificates(chain)?, key))
+    }
+
+    #[must_use]
+    pub fn validity(&self) -> Option<Validity> {
+        Validity::of(&self.0)
     }
 }
 

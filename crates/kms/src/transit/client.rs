@@ -1,9 +1,12 @@
 //! HTTP requests to OpenBao or Vault, and the classification of their errors.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
+use hyperion_vault_core::ports::Clock;
 use hyperion_vault_outbound::{self as outbound, Settings, is_loopback};
+use hyperion_vault_trust::Validity;
 use parking_lot::Mutex;
 use reqwest::header::HeaderValue;
 use reqwest::{Method, Url};
@@ -53,6 +56,7 @@ pub(super) struct Client {
     address: TransitAddress,
     namespace: Option<String>,
     tls: TransitTls,
+    clock: Arc<dyn Clock>,
     pool: Mutex<Option<Pool>>,
 }
 
@@ -61,6 +65,10 @@ struct Pool {
     http: outbound::Client,
     /// The state of the TLS files when they were last read.
     stamps: Stamps,
+    /// Of the client certificate in use.
+    validity: Option<Validity>,
+    /// What was last loaded, while its client certificate is not valid and the one in use is.
+    held_back: Option<(outbound::Client, Option<Validity>)>,
 }
 
 pub(super) struct Reply {
@@ -108,8 +116,13 @@ impl Reply {
 }
 
 impl Client {
-    pub(super) fn new(address: TransitAddress, namespace: Option<String>, tls: TransitTls) -> Client {
-        Client { address, namespace, tls, pool: Mutex::default() }
+    pub(super) fn new(
+        address: TransitAddress,
+        namespace: Option<String>,
+        tls: TransitTls,
+        clock: Arc<dyn Clock>,
+    ) -> Client {
+        Client { address, namespace, tls, clock, pool: Mutex::default() }
     }
 
     /// Copies of the bodies in the HTTP and TLS stacks cannot be zeroized from here.
@@ -144,15 +157,32 @@ impl Client {
         Ok(Reply { url, status: reply.status, body: reply.body })
     }
 
-    /// Starts using changed TLS files. Keeps the pool if they are invalid, as they are halfway through a renewal.
+    /// Starts using changed TLS files. Keeps the pool if they are invalid, as they are halfway through a renewal,
+    /// and for as long as only its own client certificate is valid.
     pub(super) fn reload(&self) {
         let stamps = self.tls.stamps();
         let mut current = self.pool.lock();
-        let Some(pool) = current.as_mut().filter(|pool| pool.stamps != stamps) else { return };
+        let Some(pool) = current.as_mut() else { return };
+        let has_changed = pool.stamps != stamps;
         pool.stamps = stamps;
-        match self.build() {
-            Ok(http) => pool.http = http,
-            Err(error) => tracing::warn!("keeping the previous TLS files for Transit: {error}"),
+        let mut loaded = pool.held_back.take();
+        if has_changed {
+            let warn =
+                |error: &KmsError| tracing::warn!("keeping the previous TLS files for Transit: {error}");
+            loaded = self.build().inspect_err(warn).ok();
+        }
+        let Some((http, validity)) = loaded else { return };
+        let both = validity.as_ref().zip(pool.validity.as_ref());
+        if let Some(reason) = both.and_then(|(new, used)| new.worse_than(used, self.clock.now())) {
+            if has_changed {
+                tracing::warn!(
+                    "keeping the previous TLS files for Transit: the new client certificate {reason}"
+                );
+            }
+            pool.held_back = Some((http, validity));
+        } else {
+            pool.http = http;
+            pool.validity = validity;
         }
     }
 
@@ -160,16 +190,20 @@ impl Client {
         let mut current = self.pool.lock();
         let pool = match &mut *current {
             Some(pool) => pool,
-            None => current.insert(Pool { stamps: self.tls.stamps(), http: self.build()? }),
+            None => {
+                let stamps = self.tls.stamps();
+                let (http, validity) = self.build()?;
+                current.insert(Pool { http, stamps, validity, held_back: None })
+            }
         };
         Ok(pool.http.clone())
     }
 
-    fn build(&self) -> Result<outbound::Client, KmsError> {
+    fn build(&self) -> Result<(outbound::Client, Option<Validity>), KmsError> {
         let settings =
             Settings { connect_timeout: CONNECT_MAX, offers_http2: true, ..Settings::new(Some(ATTEMPT_MAX)) };
         match self.address.0.scheme() {
-            "http" => Ok(outbound::Client::new(settings)),
+            "http" => Ok((outbound::Client::new(settings), None)),
             _ => self.tls.client(settings),
         }
     }
@@ -229,7 +263,56 @@ fn misconfigured(detail: String) -> KmsError {
 
 #[cfg(test)]
 mod tests {
+    use std::fs::File;
+    use std::io::Write;
+    use std::sync::atomic::{AtomicU64, Ordering};
+    use std::time::UNIX_EPOCH;
+
+    use hyperion_vault_core::time::Timestamp;
+    use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+
     use super::*;
+
+    struct Seconds(AtomicU64);
+
+    impl Clock for Seconds {
+        fn now(&self) -> Timestamp {
+            Timestamp::from_unix_ms(self.0.load(Ordering::Relaxed) * 1_000)
+        }
+    }
+
+    /// Regression test: a reload replaced a valid client certificate with an expired one.
+    #[tokio::test]
+    async fn keeps_a_valid_client_certificate_until_the_new_one_is_valid() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("client.pem");
+        let install = |start, end| {
+            let key = KeyPair::generate().unwrap();
+            let mut fields = CertificateParams::default();
+            fields.not_before = date_time_ymd(1970, 1, 1) + Duration::from_secs(start);
+            fields.not_after = date_time_ymd(1970, 1, 1) + Duration::from_secs(end);
+            let mut file = File::create(&path).unwrap();
+            write!(file, "{}{}", fields.self_signed(&key).unwrap().pem(), key.serialize_pem()).unwrap();
+            file.set_modified(UNIX_EPOCH + Duration::from_secs(end)).unwrap();
+        };
+        let tls =
+            TransitTls { ca_file: Some(path.clone()), identity_files: Some([path.clone(), path.clone()]) };
+        let clock = Arc::new(Seconds(50.into()));
+        let address = TransitAddress::parse("https://localhost").unwrap();
+        let client = Client::new(address, None, tls, Arc::clone(&clock) as _);
+        let end_after_reload = || {
+            client.reload();
+            client.pool.lock().as_ref().unwrap().validity.as_ref().unwrap().not_after().as_unix_ms() / 1_000
+        };
+        install(0, 100);
+        client.http().unwrap();
+        for (start, end, expected) in [(0, 10, 100), (0, 200, 200), (60, 300, 200)] {
+            install(start, end);
+            assert_eq!([end_after_reload(), end_after_reload()], [expected; 2]);
+        }
+        clock.0.store(60, Ordering::Relaxed);
+        assert_eq!(end_after_reload(), 300);
+    }
 
     #[test]
     fn only_overload_and_server_faults_are_transient() {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use hyperion_vault_outbound::{Client, Settings, Trusted};
-use hyperion_vault_trust::{Identity, parse_certificates};
+use hyperion_vault_trust::{Identity, Validity, parse_certificates};
 use zeroize::Zeroizing;
 
 use crate::provider::KmsError;
@@ -32,7 +32,8 @@ impl TransitTls {
         files.map(|file| fs::metadata(file).ok().filter(fs::Metadata::is_file)?.modified().ok()).collect()
     }
 
-    pub(super) fn client(&self, settings: Settings) -> Result<Client, KmsError> {
+    /// Also returns when the client certificate is valid.
+    pub(super) fn client(&self, settings: Settings) -> Result<(Client, Option<Validity>), KmsError> {
         let trusted = self
             .ca_file
             .as_ref()
@@ -42,9 +43,11 @@ impl TransitTls {
                 .map_err(|error| invalid(IDENTITY, error))
         });
         let trusted = trusted.transpose()?.map_or(Trusted::System, Trusted::Only);
-        let client = Client::new(Settings { trusted, identity: identity.transpose()?, ..settings });
+        let identity = identity.transpose()?;
+        let validity = identity.as_ref().and_then(Identity::validity);
+        let client = Client::new(Settings { trusted, identity, ..settings });
         client.check_tls().map_err(|error| invalid("failed to set up TLS for Transit", error))?;
-        Ok(client)
+        Ok((client, validity))
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
+use hyperion_vault_fixtures::clock::MockClock;
 use hyperion_vault_fixtures::openbao::{KEYS, OpenBao, ROOT_TOKEN};
 use hyperion_vault_kms::{KeyProvider, TransitAddress, TransitConfig, TransitProvider};
 use tokio::io::copy_bidirectional;
@@ -79,5 +80,5 @@ async fn transit_opens_new_connections() {
     let gateway = Gateway::before(&bao.address()).await;
     let address = TransitAddress::parse(&gateway.url).unwrap();
     let config = TransitConfig { address, ..transit::config(&bao, KEYS[0], ROOT_TOKEN) };
-    recovers_after_one_silent_call(TransitProvider::new(config, entropy()), &gateway).await;
+    recovers_after_one_silent_call(TransitProvider::new(config, entropy(), MockClock::new()), &gateway).await;
 }

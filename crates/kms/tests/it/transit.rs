@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hyperion_vault_fixtures::clock::MockClock;
 use hyperion_vault_fixtures::openbao::{KEYS, OpenBao, PERMISSIONS, ROOT_TOKEN};
 use hyperion_vault_fixtures::wait::until;
 use hyperion_vault_kms::{
@@ -13,7 +14,7 @@ use serde_json::json;
 use crate::fixture::{check_steps, context, entropy};
 
 pub(crate) fn provider(bao: &OpenBao, key: &str, token: &str) -> TransitProvider {
-    TransitProvider::new(config(bao, key, token), entropy())
+    TransitProvider::new(config(bao, key, token), entropy(), MockClock::new())
 }
 
 pub(crate) fn config(bao: &OpenBao, key: &str, token: &str) -> TransitConfig {
@@ -92,13 +93,14 @@ async fn failures_name_their_cause() {
             "VAULT_TRANSIT_CA_FILE",
         ),
     ] {
-        let error = TransitProvider::new(config, entropy()).health().await.unwrap_err().to_string();
+        let error =
+            TransitProvider::new(config, entropy(), MockClock::new()).health().await.unwrap_err().to_string();
         assert!(error.contains(cause) && !error.contains("-token"), "{error}");
     }
     assert!(bao.request("transit/keys/mistyped", None).is_err(), "the key must not be created");
 
     bao.post("sys/seal", &json!({}));
-    let sealed = TransitProvider::new(valid(), entropy()).health().await.unwrap_err();
+    let sealed = TransitProvider::new(valid(), entropy(), MockClock::new()).health().await.unwrap_err();
     assert!(matches!(&sealed, KmsError::Unavailable { detail, .. } if detail.contains("sealed")), "{sealed}");
 }
 
@@ -109,6 +111,6 @@ async fn uses_the_namespace() {
     bao.post("team/sys/mounts/transit", &json!({"type": "transit"}));
     bao.post("team/transit/keys/master-1", &json!({}));
     let in_team = TransitConfig { namespace: Some("team".to_owned()), ..config(&bao, KEYS[0], ROOT_TOKEN) };
-    assert_eq!(TransitProvider::new(in_team, entropy()).health().await, Ok(()));
+    assert_eq!(TransitProvider::new(in_team, entropy(), MockClock::new()).health().await, Ok(()));
     assert!(provider(&bao, KEYS[0], ROOT_TOKEN).health().await.is_err());
 }

@@ -7,6 +7,7 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures::future::try_join_all;
+use hyperion_vault_fixtures::clock::MockClock;
 use hyperion_vault_fixtures::openbao::{KEYS, OpenBao};
 use hyperion_vault_fixtures::port::bind_free_port;
 use hyperion_vault_kms::{KeyProvider, TransitConfig, TransitCredential, TransitLogin, TransitProvider};
@@ -18,7 +19,11 @@ use crate::transit::config;
 
 fn provider(bao: &OpenBao, login: TransitLogin, file: &Path) -> TransitProvider {
     let credential = TransitCredential { file: Some(file.to_owned()), ..TransitCredential::default() };
-    TransitProvider::new(TransitConfig { login, credential, ..config(bao, KEYS[0], "") }, entropy())
+    TransitProvider::new(
+        TransitConfig { login, credential, ..config(bao, KEYS[0], "") },
+        entropy(),
+        MockClock::new(),
+    )
 }
 
 /// Enables `method` at `team/login`, with the policy `encrypt` for its roles.

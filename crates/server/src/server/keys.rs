@@ -34,7 +34,7 @@ use crate::adapters::kms_metrics::KmsMetrics;
 use crate::adapters::peers::RaftPeers;
 use crate::config::{self, Provider, Settings};
 use crate::recovery::{RecoveryError, request_admin_recovery};
-use hyperion_vault_platform::OsEntropy;
+use hyperion_vault_platform::{OsEntropy, SystemClock};
 
 /// Cache capacity. Each entry uses 32 bytes plus about 200 bytes of overhead.
 const CACHED_DATA_KEYS_MAX: u64 = 100_000;
@@ -180,7 +180,9 @@ impl Layers<'_> {
         let backend: Arc<dyn Backend> = match provider {
             Provider::Aws(config) => Arc::new(AwsProvider::new(config)),
             Provider::Pkcs11(config) => Arc::new(Pkcs11Provider::new(config, entropy)),
-            Provider::Transit(config) => Arc::new(TransitProvider::new(*config, entropy)),
+            Provider::Transit(config) => {
+                Arc::new(TransitProvider::new(*config, entropy, Arc::new(SystemClock)))
+            }
             Provider::Local(key) => Arc::new(LocalProvider::new(key, entropy)),
             Provider::Ephemeral => Arc::new(LocalProvider::ephemeral(entropy)),
         };

@@ -20,7 +20,7 @@ use hyperion_vault_core::text_file;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_http::tls::{ReloadableTls, TlsFiles};
 use hyperion_vault_raft::tls::{NodeTls, PkiFiles};
-use hyperion_vault_trust::{Identity, client_config, parse_certificates};
+use hyperion_vault_trust::{Identity, Validity, client_config, parse_certificates};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use tokio::sync::Mutex;
@@ -56,6 +56,8 @@ struct Watched {
     read_at: Option<Instant>,
     /// Those of the last valid files, which the node still uses.
     ends: Vec<End>,
+    /// Of the Transit client certificate that the node uses.
+    identity: Option<Validity>,
     fault: Option<Fault>,
 }
 
@@ -119,8 +121,13 @@ impl ReloadedFiles {
         // A pipe can be read only once.
         let is_special = |path: &PathBuf| fs::metadata(path).is_ok_and(|found| !found.is_file());
         files.retain(|files| !files.paths().into_iter().any(is_special));
-        let watched =
-            files.into_iter().map(|files| Watched { files, read_at: None, ends: Vec::new(), fault: None });
+        let watched = files.into_iter().map(|files| Watched {
+            files,
+            read_at: None,
+            ends: Vec::new(),
+            identity: None,
+            fault: None,
+        });
         ReloadedFiles { node, clock, api: None, watched: Arc::new(Mutex::new(watched.collect())) }
     }
 
@@ -195,11 +202,39 @@ impl Source for ReloadedFiles {
 
 impl Watched {
     fn read(&mut self, node: u64, clock: &Arc<dyn Clock>, api: Option<&ReloadableTls>) {
-        self.fault = match self.files.held_back(api, clock.now()) {
-            Some(reason) => Some(Fault::HeldBack(reason)),
-            None => self.files.load(node, clock).map(|ends| self.ends = ends).err().map(Fault::Unloadable),
-        };
+        self.fault = self.update(node, clock, api).err();
         self.read_at = Some(Instant::now());
+    }
+
+    fn update(
+        &mut self,
+        node: u64,
+        clock: &Arc<dyn Clock>,
+        api: Option<&ReloadableTls>,
+    ) -> Result<(), Fault> {
+        let now = clock.now();
+        let ends = self.files.load(node, clock).map_err(Fault::Unloadable)?;
+        let held_back = match &self.files {
+            Files::Api(files) | Files::ManagedApi(files) => {
+                api.and_then(|api| api.held_back(now)).map(|reason| (&files.certificate, reason))
+            }
+            Files::TransitIdentity([chain, _]) => {
+                let new = read(chain).ok().and_then(|pem| Validity::of(&parse_certificates(&pem).ok()?));
+                let both = new.as_ref().zip(self.identity.as_ref());
+                let reason = both.and_then(|(new, used)| new.worse_than(used, now));
+                if reason.is_none() {
+                    self.identity = new;
+                }
+                reason.map(|reason| (chain, reason))
+            }
+            // A peer certificate that is not valid does not load at all.
+            Files::Peer(_) | Files::TransitCa(_) | Files::TransitCredential(_) => None,
+        };
+        if let Some((path, reason)) = held_back {
+            return Err(Fault::HeldBack(format!("the certificate in {} {reason}", path.display())));
+        }
+        self.ends = ends;
+        Ok(())
     }
 }
 
@@ -212,20 +247,6 @@ impl Files {
             Files::Peer(files) => vec![&files.certificate, &files.key, &files.ca],
             Files::TransitIdentity(paths) => paths.iter().collect(),
             Files::TransitCa(path) | Files::TransitCredential(path) => vec![path],
-        }
-    }
-
-    fn held_back(&self, api: Option<&ReloadableTls>, now: Timestamp) -> Option<String> {
-        match self {
-            Files::Api(files) | Files::ManagedApi(files) => {
-                let reason = api?.held_back(now)?;
-                Some(format!("the certificate in {} {reason}", files.certificate.display()))
-            }
-            // A peer certificate that is not valid does not load at all.
-            Files::Peer(_)
-            | Files::TransitCa(_)
-            | Files::TransitIdentity(_)
-            | Files::TransitCredential(_) => None,
         }
     }
 

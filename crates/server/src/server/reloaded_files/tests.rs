@@ -106,18 +106,21 @@ async fn reports_a_certificate_that_is_held_back_and_not_its_end() {
     let directory = directory.path();
     install(directory, [365; 3]);
     let api = Some(Arc::new(ReloadableTls::open(api_files(directory)).unwrap()));
-    let [source, peer, _] = each_kind(directory);
+    let [source, peer, transit] = each_kind(directory);
     let source = ReloadedFiles { api, ..source };
     expect(&source, &[]).await;
+    expect(&transit, &[]).await;
     install(directory, [0, 365, 365]);
     let path = directory.join("chain");
     let cause =
         format!("next start would use the new ones: the certificate in {} has expired", path.display());
     expect(&source, &[(Code::ReloadFailing, &cause)]).await;
+    expect(&transit, &[(Code::ReloadFailing, &cause)]).await;
     let peer = ReloadedFiles { clock: MockClock::at(START_MS + 1_000), ..peer };
     expect(&peer, &[(Code::ReloadFailing, "expired")]).await;
     install(directory, [365, 0, 365]);
     expect(&source, &[(Code::ReloadFailing, "has an issuer in its chain")]).await;
     install(directory, [365; 3]);
     expect(&source, &[]).await;
+    expect(&transit, &[]).await;
 }

@@ -19,7 +19,7 @@ use hyperion_vault_kms::{
 };
 use hyperion_vault_outbound::is_refusal;
 use hyperion_vault_pki::{ChallengeNetwork, Fetched};
-use hyperion_vault_platform::OsEntropy;
+use hyperion_vault_platform::{OsEntropy, SystemClock};
 use hyperion_vault_server::adapters::aws::HttpsAwsApi;
 use hyperion_vault_server::adapters::challenges::Challenges;
 use hyperion_vault_server::adapters::identity_provider::HttpsIdentityProvider;
@@ -150,7 +150,7 @@ impl Subject {
             url,
             ca,
             aws_kms: AwsProvider::new(AwsConfig { key_id: "alias/vault".to_owned() }),
-            transit: TransitProvider::new(transit, Arc::new(OsEntropy)),
+            transit: TransitProvider::new(transit, Arc::new(OsEntropy), Arc::new(SystemClock)),
             s3: OnceCell::new(),
             environment: OnceCell::new(),
             aws: HttpsAwsApi::new(Counter::default(), false),

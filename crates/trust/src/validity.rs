@@ -7,7 +7,7 @@ use rustls::pki_types::CertificateDer;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::parse_x509_certificate;
 
-/// Why clients would refuse a chain.
+/// Why the other side would refuse a chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Invalid {
     #[error("has expired")]
@@ -18,15 +18,16 @@ pub enum Invalid {
     Issuer,
 }
 
-#[derive(Clone)]
-pub(super) struct Validity {
+#[derive(Debug, Clone)]
+pub struct Validity {
     leaf: Range<Timestamp>,
     chain: Range<Timestamp>,
 }
 
 impl Validity {
     /// Ignores the certificates that have issued no other in the chain, and outdated copies of a CA.
-    pub(super) fn of(chain: &[CertificateDer<'_>]) -> Option<Validity> {
+    #[must_use]
+    pub fn of(chain: &[CertificateDer<'_>]) -> Option<Validity> {
         let parsed = Vec::from_iter(chain.iter().map_while(|der| Some(parse_x509_certificate(der).ok()?.1)));
         let path = std::iter::successors(parsed.first(), |link| {
             parsed.iter().filter(|ca| ca.subject() == link.issuer()).max_by_key(|ca| period(ca).end)
@@ -36,17 +37,19 @@ impl Validity {
         Some(Validity { leaf: period(parsed.first()?), chain })
     }
 
-    pub(super) fn not_after(&self) -> Timestamp {
+    #[must_use]
+    pub fn not_after(&self) -> Timestamp {
         self.chain.end
     }
 
-    /// Returns why this chain must not replace `served`. Many clients find a way around an outdated issuer, so the
+    /// Returns why this chain must not replace `used`. Many clients find a way around an outdated issuer, so the
     /// leaf is compared separately.
-    pub(super) fn worse_than(&self, served: &Validity, now: Timestamp) -> Option<Invalid> {
-        if served.leaf.contains(&now) && !self.leaf.contains(&now) {
+    #[must_use]
+    pub fn worse_than(&self, used: &Validity, now: Timestamp) -> Option<Invalid> {
+        if used.leaf.contains(&now) && !self.leaf.contains(&now) {
             return Some(if now < self.leaf.start { Invalid::NotYetValid } else { Invalid::Expired });
         }
-        (served.chain.contains(&now) && !self.chain.contains(&now)).then_some(Invalid::Issuer)
+        (used.chain.contains(&now) && !self.chain.contains(&now)).then_some(Invalid::Issuer)
     }
 }
 
