@@ -61,16 +61,19 @@ pub(super) fn read_certificate(
     check_combination(env);
     let mut names = env.parse(&TLS_NAMES, parse_names).unwrap_or_default();
     let ca = read_private_ca(env, read_file).map(Arc::new);
+    if let Some(ca) = ca.as_ref().filter(|_| is_ca_the_source(env) && !env.is_set(&ACME_DIRECTORY)) {
+        // Monitoring reaches each node by its own name.
+        names
+            .extend(node.own_address().and_then(certificate_name).filter(|name| ca.check_name(name).is_ok()));
+        names.sort();
+        names.dedup();
+    }
     let kept = ca.clone().and_then(|ca| read_kept_ca(env, ca, &names));
     if env.is_set(&ACME_DIRECTORY) {
         return (read_acme(env, names, api, read_file), None, kept);
     }
     let Some(ca) = ca.filter(|_| is_ca_the_source(env)) else { return (None, None, kept) };
     check_scope(env, &TLS_NAMES, &ca, &names);
-    // Monitoring reaches each node by its own name.
-    names.extend(node.own_address().and_then(certificate_name).filter(|name| ca.check_name(name).is_ok()));
-    names.sort();
-    names.dedup();
     let public = ca.public().clone();
     (Some(Managed { names, issuer: ca, challenges: None }), Some(public), kept)
 }

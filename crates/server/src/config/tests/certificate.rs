@@ -63,11 +63,14 @@ fn a_private_ca_also_certifies_the_nodes_own_name() {
             ("VAULT_TLS_CA_CERT", "ca.pem"),
             ("VAULT_TLS_CA_KEY", "ca.pem"),
             ("VAULT_TLS_NAMES", "vault.test"),
+            ("VAULT_TLS_CA_NAMES", "vault.test"),
             ("VAULT_PEERS", &peers),
             ("VAULT_LOCAL_MASTER_KEY", MASTER_KEY),
             ("VAULT_CLUSTER_SECRET", MASTER_KEY),
         ]);
         let read = Settings::from_env(vars.into_iter(), |_| Ok(Zeroizing::new(both.clone().into_bytes())));
-        assert_eq!(read.unwrap().0.certificate.unwrap().names.join(","), expected);
+        let (settings, _) = read.unwrap();
+        assert_eq!(settings.certificate.unwrap().names.join(","), expected);
+        assert_eq!(settings.kept_ca.unwrap().names.join(","), expected);
     }
 }
