@@ -14,6 +14,6 @@ pub mod preflight;
 pub mod private_ca;
 pub mod recovery;
 pub mod server;
-pub mod untried;
 
 pub use server::engines::registered as engines;
+pub use server::untried;

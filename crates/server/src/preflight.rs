@@ -102,14 +102,19 @@ pub async fn check_ports(
     Ok(())
 }
 
-/// Checks that the first certificate of a PEM chain belongs to the key, and is valid for `name` now.
-pub fn check_certificate(chain: &str, key: &str, name: &str, now: Timestamp) -> Result<(), CheckFailed> {
-    const INVALID: &str = "invalid certificate";
+const INVALID: &str = "invalid certificate";
+
+/// Checks that the first certificate of a PEM chain belongs to the key. No server starts otherwise.
+pub fn check_key_pair(chain: &str, key: &str) -> Result<CertifiedKey, CheckFailed> {
     let chain = hyperion_vault_trust::parse_certificates(chain.as_bytes()).map_err(failed(INVALID))?;
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes())
         .map_err(|_| CheckFailed("the key file has no unencrypted private key in PEM format".to_owned()))?;
-    let pair = CertifiedKey::from_der(chain, key, &rustls::crypto::aws_lc_rs::default_provider())
-        .map_err(failed("the key does not fit the first certificate of the chain"))?;
+    CertifiedKey::from_der(chain, key, &rustls::crypto::aws_lc_rs::default_provider())
+        .map_err(failed("the key does not fit the first certificate of the chain"))
+}
+
+/// Checks that the first certificate is valid for `name` now.
+pub fn check_certificate(pair: &CertifiedKey, name: &str, now: Timestamp) -> Result<(), CheckFailed> {
     let leaf = pair.end_entity_cert().map_err(failed(INVALID))?;
     if !covers(leaf, name) {
         return Err(CheckFailed(format!(

@@ -19,6 +19,7 @@ mod problems;
 mod projects;
 mod reloaded_files;
 mod request_limits;
+pub mod untried;
 mod worker_thread;
 mod workers;
 
@@ -220,6 +221,7 @@ impl Server {
     ) -> Result<Server, StartError> {
         let clock: Arc<dyn Clock> = Arc::new(hyperion_vault_platform::SystemClock);
         let entropy: Arc<dyn Entropy> = Arc::new(hyperion_vault_platform::OsEntropy);
+        untried::note_start(&settings.storage.state_file);
         let open_tls =
             if settings.certificate.is_some() { ReloadableTls::open_managed } else { ReloadableTls::open };
         let second = settings.kept_ca.clone().map(|kept| kept.into_certificate(Arc::clone(&clock)));
@@ -465,17 +467,7 @@ impl Components {
         let inventory = self.backup_inventory(&settings.backup, &stop);
         self.register_problems(&settings, inventory.clone(), tls.clone(), renewal.clone(), &logins);
         let access_record = self.access_record(&settings);
-        self.node.set_peer_handler(Arc::new(PeerHandler {
-            access_record: Arc::downgrade(&access_record),
-            problems: Arc::downgrade(&self.problems),
-            verifier: Arc::downgrade(self.key_verifier(&stop)),
-            audit_trail: LocalAuditTrail::new(Arc::clone(&self.audit_log)),
-            keys: Arc::clone(&self.keys.ring) as Arc<_>,
-            branch_keys: BranchKeyPeer {
-                keys: Arc::clone(&self.keys.cached) as Arc<_>,
-                is_enabled: self.keys.uses_branch_keys,
-            },
-        }));
+        self.serve_peers(&access_record, &stop);
         let audit_anchor = self.audit_anchor(settings.node.id, &settings.workers);
         let mut workers = self.workers(&settings, &audit_anchor, &stop);
         self.run_outside_workers(&mut workers, &logins);
@@ -486,7 +478,7 @@ impl Components {
             workers.run_shared(inventory);
         }
         known_members::keep(&settings, &self.node, &stop);
-        crate::untried::remove_once_working(&settings, &self.node, &stop);
+        untried::remove_once_working(&settings, &self.node, &stop);
         let key_maintenance = tokio::spawn(self.keys.maintain());
         let (fitting, plain_sockets) = file_limit::raise_for_connections(listeners.plain.sockets_max());
         let limits = ConnectionLimits {
@@ -521,6 +513,20 @@ impl Components {
             node: self.node,
             audit_log: self.audit_log,
         }
+    }
+
+    fn serve_peers(&self, access_record: &Arc<AccessRecord>, stop: &CancellationToken) {
+        self.node.set_peer_handler(Arc::new(PeerHandler {
+            access_record: Arc::downgrade(access_record),
+            problems: Arc::downgrade(&self.problems),
+            verifier: Arc::downgrade(self.key_verifier(stop)),
+            audit_trail: LocalAuditTrail::new(Arc::clone(&self.audit_log)),
+            keys: Arc::clone(&self.keys.ring) as Arc<_>,
+            branch_keys: BranchKeyPeer {
+                keys: Arc::clone(&self.keys.cached) as Arc<_>,
+                is_enabled: self.keys.uses_branch_keys,
+            },
+        }));
     }
 
     fn renew_certificate(

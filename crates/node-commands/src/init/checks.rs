@@ -121,11 +121,11 @@ pub(super) async fn for_change(
     let ports = preflight::check_ports(&settings, acme::port(draft), held).await;
     let has_ports =
         verdicts.weigh(Check::Ports, ports.map_err(|error| anyhow!("{error}; {FREE_THE_PORT}"))).await?;
-    let has_key = surroundings(&mut verdicts, &settings).await?;
-    Ok(Outcome { warnings: verdicts.warnings, can_start: has_ports && has_key })
+    let has_keys = surroundings(&mut verdicts, &settings).await?;
+    Ok(Outcome { warnings: verdicts.warnings, can_start: has_ports && has_keys })
 }
 
-/// Checks the program, names, certificate and outside services. Returns whether the master key works.
+/// Checks the program, names, certificate and outside services. Returns whether the master key and the TLS key work.
 async fn surroundings(verdicts: &mut Verdicts<'_>, settings: &Settings) -> anyhow::Result<bool> {
     let Verdicts { layout, record, .. } = *verdicts;
     let draft = &record.draft;
@@ -133,7 +133,7 @@ async fn surroundings(verdicts: &mut Verdicts<'_>, settings: &Settings) -> anyho
         systemd::check_program()?;
     }
     names(verdicts, settings).await?;
-    certificate(verdicts, settings).await?;
+    let has_pair = certificate(verdicts, settings).await?;
     let is_new = record.stage < Stage::Finished && record.options.is_new_vault();
     verdicts.warnings.extend(own_name::warning(layout, draft, is_new));
     verdicts.warnings.extend(acme::addresses::warnings(draft).await);
@@ -141,7 +141,7 @@ async fn surroundings(verdicts: &mut Verdicts<'_>, settings: &Settings) -> anyho
     let has_key = verdicts.weigh(Check::Service(Service::MasterKey), key).await?;
     let bucket = setup_server::check(Service::Bucket, layout, record, draft).await;
     verdicts.weigh(Check::Service(Service::Bucket), bucket).await?;
-    Ok(has_key)
+    Ok(has_key && has_pair)
 }
 
 async fn names(verdicts: &mut Verdicts<'_>, settings: &Settings) -> anyhow::Result<()> {
@@ -168,11 +168,12 @@ async fn names(verdicts: &mut Verdicts<'_>, settings: &Settings) -> anyhow::Resu
     Ok(())
 }
 
-async fn certificate(verdicts: &mut Verdicts<'_>, settings: &Settings) -> anyhow::Result<()> {
+/// Returns whether a server can load it.
+async fn certificate(verdicts: &mut Verdicts<'_>, settings: &Settings) -> anyhow::Result<bool> {
     let Verdicts { layout, record, .. } = *verdicts;
     let draft = &record.draft;
     let paths = draft.get(TLS_CERT.name).zip(draft.get(TLS_KEY.name));
-    let Some((chain, key)) = paths.filter(|_| !draft.name.is_empty()) else { return Ok(()) };
+    let Some((chain, key)) = paths.filter(|_| !draft.name.is_empty()) else { return Ok(true) };
     // No server starts with files that cannot be read.
     let chain = draft.read(layout, Path::new(chain))?;
     let key = draft.read(layout, Path::new(key))?;
@@ -181,9 +182,13 @@ async fn certificate(verdicts: &mut Verdicts<'_>, settings: &Settings) -> anyhow
         true => "; to replace the copy in the kit or join file, pass --tls-cert and --tls-key",
         false => "",
     };
-    let checked = preflight::check_certificate(&chain, &key, &draft.name, SystemClock.now());
+    let pair = match preflight::check_key_pair(&chain, &key) {
+        Ok(pair) => pair,
+        Err(error) => return verdicts.weigh(Check::KeyPair, Err(anyhow!("{error}{advice}"))).await,
+    };
+    let checked = preflight::check_certificate(&pair, &draft.name, SystemClock.now());
     let checked = checked.map_err(|error| anyhow!("{error}{advice}"));
-    verdicts.weigh(Check::Certificate(settings, &chain), checked).await.map(drop)
+    verdicts.weigh(Check::Certificate(settings, &chain), checked).await.map(|_| true)
 }
 
 /// Checks the values, and returns the settings as the server will read them.
@@ -205,7 +210,7 @@ async fn read(verdicts: &mut Verdicts<'_>) -> anyhow::Result<Settings> {
         ensure!(!is_path || path.is_absolute() || name == DB_PATH.name, "{name} must be a full path");
         if let Some(hidden) = HIDDEN.iter().find(|hidden| layout.is_systemd && path.starts_with(hidden)) {
             let error = anyhow!("{name} is in {hidden}, which the service cannot see; choose another place");
-            verdicts.weigh(Check::Setting(name), Err(error)).await?;
+            verdicts.weigh(Check::HiddenPath(name), Err(error)).await?;
         }
     }
     let (settings, warnings) = parse(layout, draft)?;

@@ -60,6 +60,15 @@ pub(super) fn other_names(draft: &Draft) -> Option<String> {
     Some(names.join(","))
 }
 
+/// A name that was added for ACME must not prevent the return to the private CA.
+pub(super) fn drop_if_out_of_scope(layout: &Layout, draft: &mut Draft) -> anyhow::Result<()> {
+    let Some((own, others)) = of(draft).zip(other_names(draft)) else { return Ok(()) };
+    if private_ca::existing(layout, draft)?.is_some_and(|ca| !ca.covers(&own)) {
+        draft.set(TLS_NAMES.name, others);
+    }
+    Ok(())
+}
+
 /// Says how to get it into a certificate that lacks it. `is_new` is whether a new vault is being set up.
 pub(super) fn warning(layout: &Layout, draft: &Draft, is_new: bool) -> Option<String> {
     let own = of(draft)?;
@@ -113,6 +122,21 @@ mod tests {
         assert!(warning_for("node1.example", false).unwrap().contains("--new-ca --ca-scope node1.example"));
     }
 
+    /// Regression test: after a move to ACME, `--tls private-ca` was refused with the advice to replace the CA.
+    #[test]
+    fn a_name_outside_the_scope_does_not_prevent_a_return_to_the_ca() {
+        let directory = tempfile::tempdir().unwrap();
+        let layout = Layout::find(Some(directory.path())).unwrap();
+        for (host, expected) in [("node1.example", 1), ("node1.vault.example", 2)] {
+            let mut draft = node(host);
+            private_ca::draft(&[], &layout, &mut draft).unwrap();
+            draft.set(TLS_NAMES.name, format!("vault.example,{host}"));
+            drop_if_out_of_scope(&layout, &mut draft).unwrap();
+            private_ca::draft(&[], &layout, &mut draft).unwrap();
+            assert_eq!(draft.list(TLS_NAMES.name), ["vault.example", host][..expected]);
+        }
+    }
+
     #[test]
     fn acme_gets_advice_until_it_has_the_name_and_a_kit_omits_it() {
         let layout = Layout::system();
@@ -127,6 +151,22 @@ mod tests {
         assert_eq!(other_names(&draft).as_deref(), Some("vault.example"));
         draft.set(TLS_NAMES.name, "node1.example");
         assert_eq!(other_names(&draft), None);
+    }
+
+    /// The system resolves these short forms of an address like DNS names, but without a name server.
+    #[tokio::test]
+    async fn the_own_name_is_ordered_once_and_after_the_vaults() {
+        for (host, expected) in [("127.1", "localhost,127.1"), ("127.2", "localhost")] {
+            let mut draft = Draft { name: "localhost".to_owned(), ..node(host) };
+            draft.set(TLS_NAMES.name, "localhost");
+            order(&mut draft).await;
+            assert_eq!(draft.get(TLS_NAMES.name), Some("localhost"), "without ACME");
+            draft.set(ACME_DIRECTORY.name, "https://ca.test/directory");
+            for _ in 0..2 {
+                order(&mut draft).await;
+                assert_eq!(draft.get(TLS_NAMES.name), Some(expected));
+            }
+        }
     }
 
     #[test]

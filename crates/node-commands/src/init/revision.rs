@@ -11,7 +11,7 @@ use super::draft::Draft;
 use super::files::read_if_present;
 use super::layout::Layout;
 use super::record::{Record, Stage};
-use super::{acme, answers, https, private_ca};
+use super::{acme, answers, https, own_name, private_ca};
 
 /// The prefixes of the options that choose the certificate.
 pub(super) const TLS_OPTIONS: [&str; 3] = ["tls", "acme-", "ca-"];
@@ -94,6 +94,9 @@ fn certificate(
             draft.set_list(TLS_CA_NAMES.name, names);
         }
         reuse_keys(kind, layout, draft)?;
+        if kind == Tls::PrivateCa && !args.named_settings().any(|name| name == TLS_NAMES.name) {
+            own_name::drop_if_out_of_scope(layout, draft)?;
+        }
     }
     https::draft(&mut args, layout, draft)?;
     if kind == Tls::PrivateCa {

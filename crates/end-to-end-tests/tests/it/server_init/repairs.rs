@@ -57,6 +57,12 @@ async fn a_run_is_refused_only_for_what_it_makes_worse() {
     fs::write(machine.home.path().join("old.pem"), certificate(2002)).unwrap();
     outcome(&mut machine.change("--tls-cert=old.pem --tls-key=old.pem"), 1, "valid only from");
 
+    // Nor does a server start halfway through a renewal.
+    machine.write("tls.key", &certificate(4000));
+    outcome(&mut machine.change("--tls-cert=old.pem --tls-key=own.pem"), 1, "the key does not fit");
+    outcome(&mut machine.change("--allow=10.0.0.0/9"), 0, "the change is not tried");
+    machine.write("tls.key", &expired);
+
     // No trial can succeed while another program has the port.
     let _taken = TcpListener::bind(("127.0.0.1", machine.port)).unwrap();
     outcome(&mut machine.change(&format!("--listen=localhost:{}", machine.node_port)), 1, "port of its own");
@@ -65,4 +71,20 @@ async fn a_run_is_refused_only_for_what_it_makes_worse() {
 
     append(&machine, "VAULT_BACKUP_DIR=/dev/null/backups\n");
     outcome(&mut machine.change("--allow=127.0.0.1"), 0, "The change is made");
+}
+
+#[test]
+fn a_stopped_node_takes_a_change_without_a_trial_while_its_kms_is_down() {
+    let machine = Machine::new();
+    outcome(&mut machine.init(""), 0, "");
+    let kms = Receiver::start();
+    kms.respond_with(503);
+    let transit = "VAULT_KMS_MODE=transit\nVAULT_TRANSIT_KEY=transit/master\nVAULT_TRANSIT_TOKEN=token\n";
+    append(&machine, &format!("{transit}VAULT_TRANSIT_ADDR={}\n", kms.url()));
+    for mut command in [machine.change(""), machine.init("--new-link")] {
+        outcome(&mut command, 1, "could not work with these settings");
+    }
+    let printed = outcome(&mut machine.change("--allow=10.0.0.0/8"), 0, "the change is not tried");
+    assert!(printed.contains(REMAINS) && printed.contains("It applies at the next start"), "{printed}");
+    assert!(fs::read_to_string(machine.file("vault.env")).unwrap().contains("=10.0.0.0/8"));
 }

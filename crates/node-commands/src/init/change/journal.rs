@@ -5,7 +5,9 @@
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::Context;
 use hyperion_vault_api::text::SecretText;
@@ -23,6 +25,8 @@ use crate::init::systemd;
 const FILE: &str = "change.json";
 /// The entry of `written` for the `vault.env` that the latest run found, which an interrupted one may have written.
 const FOUND: &str = "found";
+/// A server that has run for longer than this was not on trial.
+const TRIAL_MAX: Duration = untried::START_TIMEOUT.saturating_mul(2);
 
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Journal {
@@ -67,11 +71,14 @@ impl Journal {
             return Ok(false);
         }
         let state_file = state_file(layout)?;
-        if self.is_marked {
-            return Ok(untried::path(&state_file).exists());
-        }
         // Every start writes to the state file.
         let modified = |path: &Path| path.metadata().and_then(|found| found.modified()).ok();
+        if self.is_marked {
+            let Some(started) = modified(&untried::path(&state_file)) else { return Ok(false) };
+            // An older release leaves the mark in place. A server that was running writes with its former settings.
+            let has_served = modified(&state_file).is_some_and(|state| state > started + TRIAL_MAX);
+            return Ok(self.was_running || !has_served);
+        }
         let times = modified(&state_file).zip(modified(&layout.config.join(FILE)));
         Ok(times.is_some_and(|(state, journal)| state < journal))
     }
@@ -143,7 +150,13 @@ impl Journal {
 /// Returns whether it could. A full or missing data disk must not prevent the change that repairs it.
 fn mark_untried(layout: &Layout) -> anyhow::Result<bool> {
     let path = untried::path(&state_file(layout)?);
-    Ok(path.exists() || layout.disk.replace(&path, "").is_ok())
+    let mark = || {
+        layout.disk.replace(&path, "")?;
+        // The server runs as the owner of the directory, and cannot always change a file of root's.
+        let directory = path.with_file_name(".").metadata()?;
+        lchown(&path, Some(directory.uid()), None)
+    };
+    Ok(mark().is_ok() || path.exists())
 }
 
 fn state_file(layout: &Layout) -> anyhow::Result<PathBuf> {

@@ -37,9 +37,12 @@ pub(in crate::init) enum Purpose {
 
 pub(super) enum Check<'a> {
     Setting(&'a str),
+    /// A setting whose path the service cannot see.
+    HiddenPath(&'a str),
     AcmeName,
     NodeAddress,
     Ports,
+    KeyPair,
     /// With the chain that is in the file.
     Certificate(&'a Settings, &'a str),
     BackupDirectory,
@@ -73,18 +76,22 @@ impl Verdicts<'_> {
         let Some(Effect { before, purpose, restarts }) = self.effect else { return true };
         let after = &self.record.draft;
         let changes = |prefixes: &[&str]| after.changes(self.layout, before, |name| is_among(name, prefixes));
+        let changes_setting = |setting: &str| after.changes(self.layout, before, |name| name == setting);
         let is_renamed = before.name != after.name;
         let has_edits = purpose == Purpose::Edits;
         // An edit may have moved the backups, unless the recovery kit has the same place.
         let moves =
             |place: &str| changes(&[place]) || (has_edits && !kit::has_setting(self.layout, after, place));
         match check {
-            Check::Setting(setting) => {
-                has_edits || after.changes(self.layout, before, |name| name == setting)
+            Check::Setting(setting) => has_edits || changes_setting(setting),
+            // The line may be an edit with which the server has never started. It does start without its backups.
+            Check::HiddenPath(setting) => {
+                has_edits || changes_setting(setting) || (restarts && setting != BACKUP_DIR.name)
             }
             Check::AcmeName => is_renamed || acme::port(before).is_none(),
             Check::NodeAddress => has_edits,
             Check::Ports => has_edits || restarts || changes(&LISTENERS),
+            Check::KeyPair => has_edits || restarts || changes(&[TLS_CERT.name, TLS_KEY.name]),
             Check::Certificate(settings, chain) => {
                 is_renamed
                     || changes(&[TLS_CERT.name, TLS_KEY.name])
@@ -107,5 +114,29 @@ impl Verdicts<'_> {
     async fn breaks(&self, service: Service, before: &Draft) -> bool {
         self.record.draft.changes(self.layout, before, |name| !name.starts_with("VAULT_"))
             && setup_server::check(service, self.layout, self.record, before).await.is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::init::args::InitArgs;
+
+    /// Regression test: the service was restarted with a key that did not fit its certificate, and stayed down.
+    #[tokio::test]
+    async fn a_running_service_is_not_restarted_into_a_fault_that_stops_it() {
+        let layout = Layout::system();
+        let record = Record::new(InitArgs::default(), Draft::default());
+        for restarts in [false, true] {
+            let effect = Some(Effect { before: &record.draft, purpose: Purpose::Options, restarts });
+            let verdicts = Verdicts { layout: &layout, record: &record, effect, warnings: Vec::new() };
+            let master_key = Check::Service(Service::MasterKey);
+            for check in [Check::KeyPair, Check::HiddenPath(TLS_KEY.name), Check::Ports, master_key] {
+                assert_eq!(verdicts.is_refusal(check).await, restarts);
+            }
+            for check in [Check::HiddenPath(BACKUP_DIR.name), Check::Service(Service::Bucket)] {
+                assert!(!verdicts.is_refusal(check).await);
+            }
+        }
     }
 }

@@ -3,7 +3,6 @@
 use std::fs::{self, File};
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
 use tempfile::TempDir;
 use zeroize::Zeroizing;
@@ -189,5 +188,20 @@ fn a_journal_without_a_mark_is_continued_only_if_the_state_is_older() {
         state.set_modified(if has_run { began + minute } else { began - minute }).unwrap();
         node.change("third", Trial::Fails, usize::MAX);
         assert_eq!(node.files(), if has_run { written } else { [settings, certificate, key] });
+    }
+}
+
+/// Regression test: a server that did not remove the mark, such as an older release, lost its CA and its allowlist.
+#[test]
+fn a_mark_does_not_count_once_a_server_has_outlasted_a_trial() {
+    for has_served in [false, true] {
+        let mut node = Node::new();
+        let first = node.files();
+        assert!(!node.change("second", Trial::Passes, WRITTEN));
+        let expected = if has_served { node.files() } else { first };
+        let state = node.path("data/vault.redb").metadata().unwrap().modified().unwrap();
+        let ran_for = if has_served { TRIAL_MAX * 2 } else { untried::START_TIMEOUT };
+        File::create(node.path("data/vault.untried")).unwrap().set_modified(state - ran_for).unwrap();
+        node.expect_return_to(&expected);
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! The command creates the file before it writes new settings. A server that starts afterwards removes it once it works.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -20,6 +21,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[must_use]
 pub fn path(state_file: &Path) -> PathBuf {
     state_file.with_extension("untried")
+}
+
+/// Sets the file's time to that of this start. A much newer state file shows that a server ran and did not remove it.
+pub(crate) fn note_start(state_file: &Path) {
+    // The file is usually missing.
+    let _ = File::options().write(true).truncate(true).open(path(state_file));
 }
 
 /// Does nothing on a server that runs with temporary settings.
