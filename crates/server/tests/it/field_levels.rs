@@ -88,11 +88,15 @@ async fn start(dir: &TempDir, peers: &str, id: &str, level: u32) -> Server {
 }
 
 /// Reads if there is no body.
-async fn call(node: &Server, path: &str, body: Option<Value>) -> (u16, Value) {
+async fn send(node: &Server, path: &str, body: Option<Value>) -> reqwest::Response {
     let method = if body.is_some() { Method::POST } else { Method::GET };
     let client = Client::builder().no_proxy().tls_certs_only([]).build().unwrap();
     let request = client.request(method, format!("http://{}/v1/{path}", node.address())).bearer_auth(TOKEN);
-    let response = request.body(body.map(|body| body.to_string()).unwrap_or_default()).send().await.unwrap();
+    request.body(body.map(|body| body.to_string()).unwrap_or_default()).send().await.unwrap()
+}
+
+async fn call(node: &Server, path: &str, body: Option<Value>) -> (u16, Value) {
+    let response = send(node, path, body).await;
     (response.status().as_u16(), response.json().await.unwrap_or_default())
 }
 
@@ -106,7 +110,9 @@ async fn accepts_only_the_implied_rule(node: &Server) {
     assert_eq!(write(json!({"user_claim": "sub", "bound_claims": claims})).await.0, 204);
     let role = read().await;
     assert_eq!(role[field], true);
-    assert_eq!(write(role).await.0, 204);
+    let written = send(node, path, Some(role)).await;
+    assert_eq!(written.status(), 204);
+    assert!(written.headers()["x-vault-notice"].to_str().unwrap().contains(field));
 
     claims["project_id"] = json!("1");
     let (status, refusal) = write(json!({"bound_claims": claims, field: true})).await;

@@ -167,8 +167,8 @@ impl RouteTarget<'_> {
             let former = old.as_ref().filter(|_| clears_policies).cloned();
             let refused = old.as_ref().and_then(implied_refusal);
             let mut new = change(old)?;
-            fit_to_level(&mut new, meta::feature_level(&*logins.replica.view())?)?;
-            *notice.lock() = merge_request_notice(refused, &new);
+            let unstored = fit_to_level(&mut new, meta::feature_level(&*logins.replica.view())?)?;
+            *notice.lock() = unstored.or(merge_request_notice(refused, &new));
             if let Some(former) = former {
                 *warning.lock() = logins.keep_restricting_policies((mount, name), former, &mut new)?;
             }
@@ -191,19 +191,21 @@ fn overrides_claims(setting: &ClusterSetting) -> bool {
 }
 
 /// An older node goes by a JWT role's claims alone. Clients write back what a read has shown, so a value that agrees with
-/// the claims is accepted, but not stored.
-fn fit_to_level(setting: &mut ClusterSetting, level: u32) -> Result<(), AppError> {
+/// the claims is accepted, but not stored. Returns the notice that says so.
+fn fit_to_level(setting: &mut ClusterSetting, level: u32) -> Result<Option<&'static str>, AppError> {
     let (field, since) = (JwtRole::MERGE_REQUESTS_FIELD, JwtRole::MERGE_REQUESTS_SINCE);
-    if level >= since {
-        return Ok(());
-    }
-    if overrides_claims(setting) {
+    if level < since && overrides_claims(setting) {
         return Err(field_too_new(field, since, level));
     }
-    if let ClusterSetting::JwtRole(role) = setting {
-        role.token.inert = InertChange(vec![(field, None)]).apply(role.token.inert.take());
+    let ClusterSetting::JwtRole(role) = setting else { return Ok(None) };
+    if level >= since || role.merge_requests_field().is_none() {
+        return Ok(None);
     }
-    Ok(())
+    role.token.inert = InertChange(vec![(field, None)]).apply(role.token.inert.take());
+    Ok(Some(
+        "refuse_merge_requests was not stored, so it still follows this role's claims; set it again once all nodes run \
+         this version",
+    ))
 }
 
 /// Whether a JWT role refuses merge requests, if only its claims decide that.
