@@ -114,12 +114,15 @@ impl Admin {
         let mut aliases = entity.get("aliases").and_then(Value::as_array).into_iter().flatten();
         let alias = aliases.find(|alias| is_at(alias, &method.accessor));
         let role = match alias.and_then(|alias| alias.pointer("/metadata/role")?.as_str()) {
-            Some(role) => {
-                unless_denied(self.get::<Fields>(&format!("auth/{path}/role/{role}")).await)?.flatten()
-            }
+            Some(role) => unless_denied(self.get::<Fields>(&format!("auth/{path}/role/{role}")).await)?,
             None => None,
         };
-        Ok(role.as_ref().map_or(method.kind.as_str(), |role| text(role, "role_type")) == "oidc")
+        Ok(match role {
+            Some(Some(role)) => text(&role, "role_type") == "oidc",
+            // The role was deleted, and may have been a machine's.
+            Some(None) => false,
+            None => method.kind == "oidc",
+        })
     }
 
     async fn ask_for_person(&self, who: &str) -> Result<Option<Found>> {

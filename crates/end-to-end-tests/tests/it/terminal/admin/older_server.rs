@@ -57,13 +57,14 @@ fn a_machine_that_an_older_server_offers_is_refused() {
     let address = vault.address().to_owned();
     let accept = move || listener.incoming().flatten().for_each(|client| serve(client, &address));
     thread::Builder::new().spawn(accept).unwrap();
-    for (name, code, words) in [
-        ("sam", 3, "use jwt/sam if you mean that"),
-        ("job", 3, "use oidc/job if you mean that"),
-        ("noor", 0, "added oidc/noor"),
-        ("jwt/sam", 0, "added jwt/sam"),
-    ] {
+    let add = |name: &str, code, words: &str| {
         let mut edit = command(&vault, &["group", "edit", "admins", "--add-member", name]);
         expect_code(&edit.env("VAULT_ADDR", &older).output().unwrap(), code, words);
-    }
+    };
+    add("sam", 3, "use jwt/sam if you mean that");
+    add("job", 3, "use oidc/job if you mean that");
+    add("noor", 0, "added oidc/noor");
+    add("jwt/sam", 0, "added jwt/sam");
+    admin.ok("auth role delete oidc ci --yes");
+    add("job", 3, "use oidc/job if you mean that");
 }
