@@ -11,7 +11,7 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::{CLOCK_SKEW_MAX, EngineError, Exposure, Host, SecretText, Transaction};
 use hyperion_vault_sql::DatabaseError;
 use hyperion_vault_sql::accounts::{Accounts, CALL_SECONDS_MAX, Logins, Statements};
-use hyperion_vault_sql::rotation::{Evidence, is_in_effect, is_unchanged, rotate_account};
+use hyperion_vault_sql::rotation::{Evidence, is_in_effect, is_spent, is_unchanged, rotate_account};
 use serde::{Deserialize, Serialize};
 
 use crate::Context;
@@ -45,8 +45,9 @@ pub(crate) struct Credential {
     /// The Unix time of the first rotation that has missed its window since the password was set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) missed_ms: Option<u64>,
-    /// The last passwords that took several attempts to set, newest first. If cluster time jumps, the statement of a
-    /// failed attempt can arrive after later rotations and restore one of them.
+    /// The last passwords that took several attempts to set, or were replaced after a failed test, newest first. If
+    /// cluster time jumps, the statement of a failed attempt can arrive after later rotations and restore one of them.
+    /// A pooler can fail the test of a password that the database has.
     #[serde(default)]
     retried: Vec<SecretText>,
     /// An attempt may be running until this time. Nothing else may change the record meanwhile.
@@ -171,11 +172,17 @@ impl Credential {
     fn finish(&mut self, is_retry: bool, now: Timestamp) {
         let Some(Pending { password, generated_at, .. }) = self.pending.take() else { return };
         self.generated_at = generated_at;
-        if is_retry && self.retried.iter().all(|retried| retried.expose() != password.expose()) {
-            self.retried.insert(0, password.clone());
-            self.retried.truncate(RETRIED_PASSWORDS_MAX);
+        if is_retry {
+            self.remember(password.clone());
         }
         self.set_password(password, now);
+    }
+
+    fn remember(&mut self, password: SecretText) {
+        if self.retried.iter().all(|retried| retried.expose() != password.expose()) {
+            self.retried.insert(0, password);
+            self.retried.truncate(RETRIED_PASSWORDS_MAX);
+        }
     }
 
     fn replace_pending(&mut self, host: &dyn Host, policy: &str) -> Result<(), EngineError> {
@@ -235,7 +242,8 @@ pub(crate) async fn rotate<T: Record>(
     let host = context.host;
     let accounts = context.accounts()?;
     // The commit below fails if another attempt begins meanwhile.
-    if is_spent(accounts, record.value.credential(), account, host.now()).await {
+    if let Some(spent) = spent_password(accounts, record.value.credential(), account, host.now()).await {
+        record.value.credential_mut().remember(spent);
         record.value.credential_mut().replace_pending(host, &account.password_policy)?;
     }
     let began_at = context.host.now();
@@ -249,21 +257,22 @@ pub(crate) async fn rotate<T: Record>(
     result
 }
 
-/// Whether the pending password must not be sent again, and the attempt that sent it has certainly failed.
-async fn is_spent(
+/// Returns the pending password if it must not be sent again, and the attempt that sent it has failed.
+async fn spent_password(
     accounts: &dyn Accounts,
     credential: &Credential,
     account: &Account,
     now: Timestamp,
-) -> bool {
+) -> Option<SecretText> {
     let Account { logins, username, .. } = account;
     let is_settled = credential.busy_until.max(credential.unsettled_until) <= now;
     match &credential.pending {
         Some(pending) if logins.current.sends_plaintext() && !pending.is_unsent && is_settled => {
             let password = plaintext(&pending.password);
-            logins.call(|login| is_in_effect(accounts, login, username, &password)).await == Ok(false)
+            let tested = logins.call(|login| is_in_effect(accounts, login, username, &password)).await;
+            (tested == Ok(false)).then(|| pending.password.clone())
         }
-        Some(_) | None => false,
+        Some(_) | None => None,
     }
 }
 
@@ -301,7 +310,7 @@ async fn apply(
         // It only tested the password.
         return Err(describe(&error, credential));
     }
-    let is_discarded = is_sent_once && error.is_rolled_back;
+    let is_discarded = is_spent(&logins.current, username, &error);
     if error.fault.is_unavailability() && !is_discarded {
         credential.unsettled_until = host.now().plus(Seconds::new(CALL_SECONDS_MAX));
     } else if attempt == Attempt::First

@@ -94,10 +94,15 @@ pub trait Passwords: Send + Sync + 'static {
         username: &'a DatabaseIdentifier,
     ) -> BoxFuture<'a, Result<Inspection, DatabaseError>>;
 
-    /// Logs in to the primary, and fails if the commit of an earlier call has not finished. The default is for servers
-    /// whose commits never wait.
-    fn check_settled<'a>(&'a self, connection: &'a Connection) -> BoxFuture<'a, Result<(), DatabaseError>> {
-        Box::pin(async move { self.inspect(connection, &connection.login().username).await.map(drop) })
+    /// Logs in to the primary, and fails if a password of `username` may be in effect although a login with it is
+    /// rejected: the commit of an earlier call has not finished, or a pooler may have checked the connection's own
+    /// password instead of the database. The default is for servers that have neither.
+    fn check_settled<'a>(
+        &'a self,
+        connection: &'a Connection,
+        username: &'a DatabaseIdentifier,
+    ) -> BoxFuture<'a, Result<(), DatabaseError>> {
+        Box::pin(async move { self.inspect(connection, username).await.map(drop) })
     }
 }
 

@@ -5,9 +5,8 @@
 //! [`RotationFault::PasswordRefused`], the caller commits another password in its place.
 //!
 //! PostgreSQL logs the text of a statement that fails. A connection that [sends plaintext](Connection::sends_plaintext)
-//! therefore sends each password only once. The caller replaces it when the attempt [was rolled
-//! back](DatabaseError::is_rolled_back), or when the attempt can no longer take effect and [`is_in_effect`] says that it
-//! has not.
+//! therefore sends each password only once. The caller replaces it if it [`is_spent`], or when the
+//! attempt can no longer take effect and [`is_in_effect`] says that it has not.
 
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::target::{DatabaseIdentifier, TargetKind};
@@ -46,7 +45,7 @@ pub async fn rotate_account(
     }
     if is_retry && connection.sends_plaintext() {
         before?;
-        passwords.check_settled(connection).await?;
+        passwords.check_settled(connection, username).await?;
         return Err(unsettled());
     }
     if let Err(error) = passwords.set_password(connection, statements, username, password).await {
@@ -86,6 +85,14 @@ pub async fn rotate_account(
     }
 }
 
+/// Whether an attempt that failed with `error` has left a password that is not in effect and must not be sent again.
+#[must_use]
+pub fn is_spent(connection: &Connection, username: &DatabaseIdentifier, error: &DatabaseError) -> bool {
+    // An account that refuses its own login may have the pending password already, for example after a restore.
+    let is_locked_out = connection.logs_in_as(username) && error.fault == RotationFault::LoginRefused;
+    connection.sends_plaintext() && error.is_rolled_back && !is_locked_out
+}
+
 /// The error of a retry that must neither send its password again nor replace it yet.
 #[must_use]
 pub fn unsettled() -> DatabaseError {
@@ -94,7 +101,8 @@ pub fn unsettled() -> DatabaseError {
 
 /// Finds out whether an attempt with an unknown outcome has set `password`.
 ///
-/// A rejected login alone does not show that it has not: the account may have expired, or the commit may still be waiting.
+/// A rejected login alone does not show that it has not: the account may have expired, the commit may still be waiting,
+/// or a pooler may have its own list of passwords.
 pub async fn is_in_effect(
     passwords: &dyn Passwords,
     connection: &Connection,
@@ -102,7 +110,7 @@ pub async fn is_in_effect(
     password: &Plaintext,
 ) -> Result<bool, DatabaseError> {
     // This comes first, so that a commit cannot finish unnoticed between the two.
-    let settled = passwords.check_settled(connection).await;
+    let settled = passwords.check_settled(connection, username).await;
     match passwords.probe_password(connection, username, password).await {
         Ok(Verification::Accepted) => Ok(true),
         Err(error) if connection.logs_in_as(username) => Err(error),

@@ -227,8 +227,12 @@ impl Passwords for FaultyServers {
         self.real.inspect(server, name)
     }
 
-    fn check_settled<'a>(&'a self, server: &'a Connection) -> BoxFuture<'a, Changed> {
-        self.real.check_settled(server)
+    fn check_settled<'a>(
+        &'a self,
+        server: &'a Connection,
+        name: &'a DatabaseIdentifier,
+    ) -> BoxFuture<'a, Changed> {
+        self.real.check_settled(server, name)
     }
 }
 

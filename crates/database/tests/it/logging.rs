@@ -197,3 +197,25 @@ async fn passwords_are_reported_as_logged_until_either_side_changes() {
     server.kill();
     assert!(matches!(report().await, PasswordLogging::Unknown { is_login_refused: false, .. }));
 }
+
+/// Regression test: a pooler can fail the test of a password that the database has, and that password was lost.
+#[tokio::test]
+async fn password_that_failed_its_test_is_still_tried_after_it_is_replaced() {
+    let (fixture, server) = sending_plaintext().await;
+    fixture.write("static-roles/app", static_role("app")).await;
+    for (role, rotation) in [("app", "rotate-role/app"), ("vault", "rotate-root/db")] {
+        let before = verifier(&server, role);
+        fixture.interrupt(Fault::LostResponse, Write, rotation, Value::Null).await;
+        let (hidden, password) = (verifier(&server, role), logged_passwords(&server, role).pop().unwrap());
+        server.sql(&format!("ALTER ROLE {role} PASSWORD '{before}'"));
+        fixture.advance(45).await;
+        assert!(!server.can_log_in(role, &password));
+        server.sql(&format!("ALTER ROLE {role} PASSWORD '{hidden}'"));
+        if role == "app" {
+            assert_eq!(fixture.credentials("static-creds/app").await.1, password);
+        }
+        fixture.write("reset/db", Value::Null).await;
+        // Ends the rotation that the read has reopened.
+        fixture.advance(45).await;
+    }
+}

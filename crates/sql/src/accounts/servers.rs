@@ -231,11 +231,15 @@ impl Passwords for DatabaseServers {
         })
     }
 
-    fn check_settled<'a>(&'a self, connection: &'a Connection) -> BoxFuture<'a, Result<(), DatabaseError>> {
+    fn check_settled<'a>(
+        &'a self,
+        connection: &'a Connection,
+        username: &'a DatabaseIdentifier,
+    ) -> BoxFuture<'a, Result<(), DatabaseError>> {
         Box::pin(async move {
             let turn = self.turn(connection, Queue::Requests).await?;
             turn.run(
-                postgres::check_settled(turn.endpoint()).boxed(),
+                postgres::check_settled(turn.endpoint(), username).boxed(),
                 mysql::accounts::verify_connection(turn.endpoint()).boxed(),
             )
             .await

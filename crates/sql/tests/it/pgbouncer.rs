@@ -53,13 +53,18 @@ impl Pool {
     /// # Panics
     /// If PgBouncer fails to start.
     pub(crate) fn start(server: &Server, identity: Option<Identity<'_>>) -> Pool {
+        Pool::with_users(server, identity, "")
+    }
+
+    /// `users` are lines of the pool's own user list, whose passwords it does not look up.
+    pub(crate) fn with_users(server: &Server, identity: Option<Identity<'_>>, users: &str) -> Pool {
         require("PgBouncer", Path::new(PROGRAM).exists());
         (0..START_ATTEMPTS)
-            .find_map(|_| Pool::try_start(server, identity.as_ref()))
+            .find_map(|_| Pool::try_start(server, identity.as_ref(), users))
             .expect("PgBouncer didn't start")
     }
 
-    fn try_start(server: &Server, identity: Option<&Identity<'_>>) -> Option<Pool> {
+    fn try_start(server: &Server, identity: Option<&Identity<'_>>, users: &str) -> Option<Pool> {
         let dir = tempfile::tempdir().unwrap();
         let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port();
         let file = |name: &str, text: &str| {
@@ -69,7 +74,7 @@ impl Pool {
             path.display().to_string()
         };
         let mut settings = format!("[databases]\n* = host=127.0.0.1 port={}\n{SETTINGS}", server.port());
-        let users = file("users", &format!("\"{SUPERUSER}\" \"{SUPERUSER_PASSWORD}\"\n"));
+        let users = file("users", &format!("\"{SUPERUSER}\" \"{SUPERUSER_PASSWORD}\"\n{users}"));
         settings += &format!("listen_port = {port}\nauth_user = {SUPERUSER}\nauth_file = {users}\n");
         if let Some(identity) = identity {
             let (key, certificate) = (file("key", identity.key), file("certificate", identity.certificate));

@@ -1,16 +1,18 @@
 //! Rotation through a connection pool in transaction mode.
 
 use std::net::Ipv4Addr;
+use std::time::Duration;
 
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_fixtures::postgres_server::Identity;
-use hyperion_vault_sql::Verification;
-use hyperion_vault_sql::accounts::Accounts;
+use hyperion_vault_sql::accounts::{Accounts, Connection, Statements};
+use hyperion_vault_sql::rotation::{is_in_effect, rotate_account};
+use hyperion_vault_sql::{Login, Verification};
 use rcgen::{CertificateParams, KeyPair};
 use tokio::net::TcpStream;
 use tokio_postgres::{Config, NoTls};
 
-use crate::fixture::{APP, FIRST_PASSWORD, TestTarget, server};
+use crate::fixture::{APP, FIRST_PASSWORD, TestTarget, identifier, plaintext, server};
 use crate::pgbouncer::Pool;
 use crate::postgres_accounts::{admin_at, start};
 
@@ -80,4 +82,31 @@ async fn a_trial_session_ends_with_its_server_process() {
     assert!(session.is_open().await);
     server.sql("SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE usename = 'vault'");
     assert!(!session.is_open().await);
+}
+
+/// Regression test: the pool still accepted the former password, so the vault discarded the one that the database had.
+#[tokio::test]
+async fn own_password_is_kept_if_only_the_pool_rejects_it() {
+    let server = server();
+    server.sql("CREATE ROLE staff ROLE app; ALTER ROLE app SET role = staff");
+    let pool = Pool::with_users(&server, None, &format!("\"{APP}\" \"{FIRST_PASSWORD}\"\n"));
+    let (app, second) = (identifier(APP), plaintext("second"));
+    let connect = |host: String| {
+        let target = TestTarget { kind: "postgres_plaintext", ..TestTarget::at(vec![host]) };
+        let login = Login { username: identifier(APP), password: plaintext(FIRST_PASSWORD) };
+        (Connection::of_target(&target.target(), login), target.client)
+    };
+    let ((direct, client), (pooled, _)) = (connect(server.host()), connect(pool.host()));
+    // The pool has no open connection yet, so the database checks the former password in both cases.
+    for connection in [&direct, &pooled] {
+        assert_eq!(is_in_effect(&client, connection, &app, &second).await, Ok(false));
+    }
+
+    let rotated = rotate_account(&client, &pooled, &Statements::default(), &app, &second, false).await;
+    assert_eq!(rotated.unwrap_err().fault, RotationFault::NotProven);
+    assert!(server.can_log_in(APP, "second"));
+    // Makes the pool's connection older than a response can be late.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let doubt = is_in_effect(&client, &pooled, &app, &second).await.unwrap_err();
+    assert!(doubt.fault == RotationFault::NotProven && doubt.detail.contains("auth_query"), "{doubt}");
 }

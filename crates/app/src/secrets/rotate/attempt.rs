@@ -15,7 +15,7 @@ use hyperion_vault_core::state::{Command, Refusal};
 use hyperion_vault_core::target::{DatabaseAccount, DatabaseIdentifier, Target, TargetRoles};
 use hyperion_vault_crypto::{Plaintext, SecretPayload};
 use hyperion_vault_sql::accounts::{Connection, Logins, Passwords, Statements};
-use hyperion_vault_sql::rotation::rotate_account;
+use hyperion_vault_sql::rotation::{is_spent, rotate_account};
 use hyperion_vault_sql::{DatabaseError, Login};
 use hyperion_vault_telemetry::request_id::RequestIds;
 use tokio::sync::RwLock;
@@ -71,6 +71,11 @@ impl AttemptError {
     #[must_use]
     pub fn fault(&self) -> RotationFault {
         self.fault
+    }
+
+    #[must_use]
+    pub fn discards_password(&self) -> bool {
+        self.discards_password
     }
 
     /// Returns the outcome for the audit record.
@@ -220,12 +225,8 @@ impl Secrets {
         let applied = logins
             .call(|login| rotate_account(passwords, login, &statements, &role, &password, is_retry))
             .await;
-        // An account that refuses its own login may have the pending password already, for example after a restore.
-        let is_own = logins.current.logs_in_as(&role);
         applied.map_err(|error| AttemptError {
-            discards_password: error.is_rolled_back
-                && logins.current.sends_plaintext()
-                && !(is_own && error.fault == RotationFault::LoginRefused),
+            discards_password: is_spent(&logins.current, &role, &error),
             ..error.into()
         })?;
         reached("rotation", "applied").await;

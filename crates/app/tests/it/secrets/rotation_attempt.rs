@@ -91,7 +91,8 @@ impl Passwords for Database {
             self.check_fault()?;
             let login = connection.login();
             if self.password(login.username.as_str()) != Some(text(&login.password)) {
-                return Err(DatabaseError::new(RotationFault::LoginRefused, "28P01"));
+                let refused = DatabaseError::new(RotationFault::LoginRefused, "28P01");
+                return Err(DatabaseError { is_rolled_back: true, ..refused });
             }
             yield_now().await;
             self.applied.fetch_add(1, Ordering::Relaxed);
@@ -460,4 +461,24 @@ async fn interrupted_plaintext_password_is_neither_lost_nor_sent_again() {
         assert!(sent.windows(2).all(|pair| pair[0] != pair[1]), "after {polls} polls");
     }
     assert!(discarded > 0);
+}
+
+/// A restore can bring back a pending password that seems unsent, although the database has it.
+#[tokio::test]
+async fn plaintext_password_is_kept_if_its_account_refuses_the_login() {
+    let own = TargetText { kind: "postgres_plaintext", ..TargetText::default() };
+    for (target, is_discarded) in [(own, false), (TargetText { login_secret: Some("db/admin"), ..own }, true)]
+    {
+        let env = TestEnv::with(&target).await;
+        env.vault.create("db/admin", user_pass(Some("root"), "wrong")).await.unwrap();
+        env.database.set("app", "unknown");
+        let error = env.attempt().await.unwrap_err().error;
+        assert_eq!((error.fault(), error.discards_password()), (RotationFault::LoginRefused, is_discarded));
+        if !is_discarded {
+            let pending = env.database.sent.lock()[0].clone();
+            env.database.set("app", &pending);
+            env.attempt().await.unwrap();
+            assert_eq!((env.current().await.1, env.database.sent.lock().len()), (pending, 1));
+        }
+    }
 }
