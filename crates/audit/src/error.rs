@@ -36,6 +36,9 @@ impl fmt::Display for Step {
 pub enum AuditError {
     #[error("audit log: {step} failed: {kind}")]
     Failed { step: Step, kind: io::ErrorKind },
+    /// The lock file went with it, so the log must be opened again.
+    #[error("audit log: its directory was deleted or moved; restart the node")]
+    DirectoryGone,
     /// The write timed out. The record may still be written later.
     #[error("audit log: write timed out")]
     Stalled,

@@ -228,7 +228,13 @@ impl Journal {
             return Ok(());
         }
         let pending_rewrite = self.pending_rewrite().iter().filter(|byte| **byte == b'\n').count() as u64;
-        let file = self.disk.create(&self.config.path).map_err(AuditError::at(Step::Rotate))?;
+        let file = self.disk.create(&self.config.path).map_err(|error| {
+            if error.kind() == io::ErrorKind::NotFound {
+                AuditError::DirectoryGone
+            } else {
+                AuditError::at(Step::Rotate)(error)
+            }
+        })?;
         let active = Active::new(file, first_seq.saturating_sub(pending_rewrite), 0);
         self.syncer.attach(Arc::clone(&active.file), 0);
         self.retention.begin(active.first_seq);

@@ -103,6 +103,21 @@ async fn health_recovers_without_append() {
     assert_eq!(last.actor, "system:audit");
 }
 
+#[tokio::test]
+async fn deleted_directory_asks_for_the_restart_that_helps() {
+    let directory = tempfile::tempdir().unwrap();
+    let config = AuditConfig::at(directory.path().join("audit/audit.jsonl"));
+    let log = open(&config);
+    log.append(read_event("before")).await.unwrap();
+    fs::remove_dir_all(directory.path().join("audit")).unwrap();
+    assert_eq!(log.append(read_event("refused")).await, Err(AuditError::DirectoryGone));
+    assert!(log.health().unwrap_err().to_string().ends_with("restart the node"));
+    drop(log);
+
+    open(&config).append(read_event("after")).await.unwrap();
+    assert_eq!(names(&config.path), ["after"]);
+}
+
 const CHILD_DIRECTORY: &str = "AUDIT_TEST_CHILD_DIRECTORY";
 
 /// The child process of the next test.
