@@ -55,7 +55,7 @@ pub struct VerifyArgs {
     /// Accept a log that started over, for example after a disk replacement
     #[arg(long)]
     accept_new_trail: bool,
-    /// Accept a log whose oldest records were discarded before they were archived
+    /// Accept a log whose oldest records were discarded before they were archived, and any gap in an archive
     #[arg(long)]
     accept_discarded: bool,
     #[command(flatten)]
@@ -106,6 +106,7 @@ fn verify_trail(args: &VerifyArgs, out: &mut Vec<u8>) -> anyhow::Result<ExitCode
                 None => None,
             },
             may_be_empty: args.path.is_some() && ClosedSegment::list(&path).is_ok_and(|all| all.is_empty()),
+            may_have_gaps: args.accept_discarded,
         };
         archived =
             block_on(archive::verify(destination, node_id, args.cluster_id.as_deref(), &required, out))?;

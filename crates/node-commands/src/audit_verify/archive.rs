@@ -22,6 +22,8 @@ pub(super) struct Required<'a> {
     pub retention_days: Option<u64>,
     /// Whether the node is known to have no closed segment.
     pub may_be_empty: bool,
+    /// Whether absent segments are only listed. The records of their discard may be gone too, so none is asked for.
+    pub may_have_gaps: bool,
 }
 
 /// Returns the head from which the node's current log continues the archive, or `None` after reporting damage.
@@ -45,7 +47,7 @@ pub(super) async fn verify(
     }
     let mut last = Some(Head::GENESIS);
     for segments in names.chunk_by(|one, next| one.trail == next.trail) {
-        last = verify_stretches(&archive, segments, anchors, out).await?;
+        last = verify_stretches(&archive, segments, required, out).await?;
         if last.is_none() || !check_start(segments, required, out)? {
             return Ok(None);
         }
@@ -82,7 +84,8 @@ fn check_start(segments: &[ArchiveName], required: &Required<'_>, out: &mut Vec<
     // Only for its current trail does a node keep a segment that reaches back beyond the retention time.
     let is_current = required.anchors.first().is_some_and(|current| current.trail == first.trail);
     let age_days = SystemClock.now().ms_since(first.since) / DAY_MS;
-    let unmet = required.retention_days.filter(|days| is_current && age_days < *days);
+    let unmet =
+        required.retention_days.filter(|days| is_current && age_days < *days && !required.may_have_gaps);
     match unmet {
         Some(days) => writeln!(out, "FAILED: {absent}, within the retention time of {days} days")?,
         None => writeln!(out, "{absent}")?,
@@ -105,32 +108,33 @@ async fn list(archive: &AuditArchive, cluster: Option<&str>) -> anyhow::Result<V
     }
 }
 
-/// A gap fails the verification, but it is permanent after a discard, so the segments behind it are checked too.
+/// A gap is permanent after a discard, so the segments behind it are checked too.
 async fn verify_stretches(
     archive: &AuditArchive,
     segments: &[ArchiveName],
-    anchors: &[AuditTrailHeads],
+    required: &Required<'_>,
     out: &mut Vec<u8>,
 ) -> anyhow::Result<Option<Head>> {
     let mut last = None::<Head>;
     let mut has_gap = false;
+    let prefix = if required.may_have_gaps { "" } else { "FAILED: " };
     for stretch in segments.chunk_by(|one, next| next.first_seq <= one.last_seq.saturating_add(1)) {
         if let Some((before, next)) = last.zip(stretch.first()) {
             has_gap = true;
             writeln!(
                 out,
-                "FAILED: {}: record {}: records are missing from here through {}: segments were discarded or deleted",
+                "{prefix}{}: record {}: records are missing from here through {}: segments were discarded or deleted",
                 archive.store.location(),
                 before.seq.saturating_add(1),
                 next.first_seq.saturating_sub(1)
             )?;
         }
-        last = verify_stretch(archive, stretch, anchors, out).await?;
+        last = verify_stretch(archive, stretch, required.anchors, out).await?;
         if last.is_none() {
             break;
         }
     }
-    Ok(last.filter(|_| !has_gap))
+    Ok(last.filter(|_| required.may_have_gaps || !has_gap))
 }
 
 async fn verify_stretch(

@@ -192,18 +192,22 @@ async fn archives_through_an_outage_and_verifies_both_destinations() {
         "choose one with --cluster-id",
     );
     let url = format!("http://{}", vault.address());
-    let verify = |destination: &str| {
+    let verify_with = |destination: &str, options: &[&str]| {
         let mut command = program(&vault, &["audit", "verify", "--archive", destination, "--against", &url]);
         command.arg("--cluster-id").arg(&names[0].cluster).arg("--path").arg(vault.audit_path());
-        command.envs(aws).output().unwrap()
+        command.args(options).envs(aws).output().unwrap()
     };
+    let verify = |destination: &str| verify_with(destination, &[]);
+    let accepted = || verify_with(directory, &["--accept-discarded"]);
     for destination in [directory, bucket] {
         expect_code(&verify(destination), 0, "audit/node-1: OK, records 1 to");
     }
     fs::remove_file(folder.join(names[1].to_string())).unwrap();
     expect_code(&verify(directory), 1, &format!("missing from here through {}", names[1].last_seq));
+    expect_code(&accepted(), 0, &format!("missing from here through {}", names[1].last_seq));
     fs::remove_file(folder.join(names[0].to_string())).unwrap();
     expect_code(&verify(directory), 1, &format!("FAILED: records 1 to {} are not in", names[1].last_seq));
+    expect_code(&accepted(), 0, &format!("records 1 to {} are not in", names[1].last_seq));
 }
 
 #[tokio::test]
