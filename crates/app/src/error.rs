@@ -305,6 +305,10 @@ impl From<AuditError> for AppError {
             AuditError::Reserved => {
                 AppError::unavailable_because(Unavailability::AuditDiskFull, AUDIT_DISK_FULL, unavailable)
             }
+            AuditError::DirectoryGone => AppError::unavailable(
+                "request rejected: the audit log cannot be written, because its directory is gone; restart the node",
+                unavailable,
+            ),
             _ => AppError::unavailable("request rejected: the audit log cannot be written", unavailable),
         }
     }

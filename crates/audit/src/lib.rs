@@ -64,6 +64,7 @@ mod segment;
 mod shared;
 mod stdout_copy;
 mod syncer;
+mod unarchived;
 mod unix_ms;
 mod verify;
 mod writer;

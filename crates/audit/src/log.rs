@@ -144,6 +144,9 @@ impl AuditLog {
             discards: Vec::new(),
             lock: recovered.lock,
         };
+        if let Some(segments) = writer.journal.retention.find_missing(recovered.head.seq) {
+            writer.discard_unasked(segments);
+        }
         writer.maintain();
         writer.publish_space();
         let (queue, jobs) = queue();

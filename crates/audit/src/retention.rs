@@ -21,6 +21,7 @@ use super::disk::Space;
 use super::query::first_record;
 use super::reach::ArchiveState;
 use super::segment::{Segment, open, segments};
+use super::unarchived::Unarchived;
 
 /// Expired segments awaiting release may use this much space, or as much as the retained segments if that is more.
 /// Beyond that, the oldest is deleted anyway: a full disk causes an outage, while early deletion only raises an alert.
@@ -44,6 +45,14 @@ pub struct DiskUse {
     pub log_bytes_max: Option<u64>,
     /// If the disk has little space, what [`AuditLog::discard`](super::AuditLog::discard) would delete to make room.
     pub discardable: Option<Discarded>,
+}
+
+impl DiskUse {
+    /// Returns the free space below which the log deletes the expired segments that its settings let it give up.
+    #[must_use]
+    pub fn wanted_bytes(&self) -> u64 {
+        Space { total_bytes: self.total_bytes, free_bytes: self.free_bytes }.wanted_bytes()
+    }
 }
 
 /// The retention boundary, shared with the anchoring and archiving workers.
@@ -84,8 +93,18 @@ impl RetentionMark {
 
     /// Returns whether every archive has come as far as the record before `seq`.
     pub(super) fn is_archived_before(&self, seq: u64) -> bool {
+        self.first_unarchived() >= seq
+    }
+
+    fn first_unarchived(&self) -> u64 {
         let last = self.archives().iter().map(|archive| archive.records.map_or(0, |(_, last)| last)).min();
-        last.is_some_and(|last| last.saturating_add(1) >= seq)
+        last.map_or(0, |last| last.saturating_add(1))
+    }
+
+    /// Returns whether there are archives, and each has had its chance since the start.
+    pub(super) fn is_archive_attempted(&self) -> bool {
+        let archives = self.archives();
+        !archives.is_empty() && archives.iter().all(|archive| archive.is_attempted)
     }
 
     /// Returns the sequence number of the oldest record to retain.
@@ -107,6 +126,9 @@ pub(super) struct Retention {
     /// Maximum number of additional segments awaiting release.
     waiting_max: usize,
     is_archived: bool,
+    unarchived: Unarchived,
+    /// Whether a segment has been closed since the start.
+    has_rotated: bool,
     /// First sequence number of each file, oldest first, ending with the active file. Tracked in memory after startup,
     /// so that planting files in the directory cannot cause real segments to be deleted.
     files: VecDeque<u64>,
@@ -131,6 +153,8 @@ impl Retention {
             segments_max,
             waiting_max: segments_max.max(segments_in(WAITING_BYTES, config.segment_bytes_max)),
             is_archived: config.is_archived,
+            unarchived: Unarchived::open(&config.path)?,
+            has_rotated: false,
             files: VecDeque::new(),
             lengths: BTreeMap::new(),
             check_from: 0,
@@ -139,10 +163,11 @@ impl Retention {
         retention.scan()?;
         retention.files.extend(active_first_seq);
         retention.publish_boundary();
-        if !retention.is_archived && retention.excess() > 1 {
+        if let Some(records) = retention.unarchived.records().filter(|_| !config.is_archived) {
             tracing::warn!(
-                "the audit archive is off, so the segments before record {}, which exceed VAULT_AUDIT_SEGMENTS_MAX, will be deleted",
-                retention.retention_mark.from()
+                "the audit archive is off and lacks records {} to {}, which are lost once they exceed VAULT_AUDIT_SEGMENTS_MAX",
+                records.start,
+                records.end - 1
             );
         }
         Ok(retention)
@@ -180,6 +205,7 @@ impl Retention {
 
     /// Registers what is left on the disk of the file that started at `first_seq`, to which nothing more is written.
     pub(super) fn end(&mut self, first_seq: u64) {
+        self.has_rotated |= self.files.back() == Some(&first_seq);
         match self.length_on_disk(first_seq) {
             Some(0) => self.forget(first_seq),
             Some(len) => self.lengths.extend([(first_seq, len)]),
@@ -237,8 +263,44 @@ impl Retention {
         self.files.iter().skip(1).take(self.excess()).copied()
     }
 
+    /// Returns whether an archive was meant to get a record before `end`, and lacks it. Only a discard, which is
+    /// recorded, may delete such a segment.
     fn awaits_archive(&self, end: u64) -> bool {
-        self.is_archived && !self.retention_mark.is_archived_before(end)
+        if self.is_archived {
+            !self.retention_mark.is_archived_before(end)
+        } else {
+            self.unarchived.records().is_some_and(|records| records.start < end)
+        }
+    }
+
+    /// Saves which of the closed segments on the disk an archive lacks, for the next start.
+    pub(super) fn save_unarchived(&mut self) {
+        let mark = &self.retention_mark;
+        let records = if self.is_archived && mark.is_archive_attempted() {
+            Some(mark.first_unarchived()..mark.active_from())
+        } else {
+            self.unarchived.records()
+        };
+        let oldest = self.files.front().copied().unwrap_or(u64::MAX);
+        self.unarchived.save(records.map(|records| records.start.max(oldest)..records.end));
+    }
+
+    /// Returns the waiting segments that were deleted while the node was stopped. `last_seq` is the log's last record.
+    pub(super) fn find_missing(&mut self, last_seq: u64) -> Option<Discarded> {
+        let records = self.unarchived.records()?;
+        if records.end - 1 > last_seq {
+            // They belong to an earlier log, whose loss the anchors show.
+            self.unarchived.save(None);
+            return None;
+        }
+        let end = records.end.min(*self.files.front()?);
+        (records.start < end).then(|| Discarded {
+            first_seq: records.start,
+            last_seq: end - 1,
+            since: None,
+            until: None,
+            bytes: 0,
+        })
     }
 
     fn publish_boundary(&self) {
@@ -249,25 +311,36 @@ impl Retention {
     }
 
     /// Deletes expired segments without waiting for the next rotation, which a quiet node or a full disk never reaches.
-    /// One expired segment is normal between two rotations. Without an archive, only a lack of space is a reason to hurry:
-    /// the backlog may come from a mistaken setting, which can still be corrected.
-    pub(super) fn remove_backlog(&mut self, space: Space) {
-        if self.retention_mark.has_released() && (space.is_short() || (self.is_archived && self.excess() > 1))
-        {
-            self.remove_old();
+    /// One expired segment is normal between two rotations. Without an archive, only a lack of space is a reason to hurry
+    /// before the first rotation: the backlog may come from a mistaken setting, which can still be corrected.
+    ///
+    /// Returns the segments that must be discarded, because they wait for an archive that is now off.
+    pub(super) fn remove_backlog(&mut self, space: Space) -> Option<Discarded> {
+        let has_backlog = self.excess() > 1 && (self.is_archived || self.has_rotated);
+        if !(self.retention_mark.has_released() && (space.is_short() || has_backlog)) {
+            return None;
         }
+        self.remove_old();
+        let records = self.unarchived.records().filter(|_| !self.is_archived)?;
+        self.ends_of_due().next().filter(|end| self.awaits_archive(*end))?;
+        let end = self.ends_of_due().find(|end| *end >= records.end).or_else(|| self.ends_of_due().last())?;
+        self.select_waiting(u64::MAX, end.saturating_sub(1))
+    }
+
+    /// Like `ends_of_expired`, for one step of the segments that need not wait for an anchor.
+    fn ends_of_due(&self) -> impl Iterator<Item = u64> {
+        let released = self.retention_mark.released.load(Ordering::Acquire);
+        let overdue = self.excess().saturating_sub(self.waiting_max);
+        let step = self.ends_of_expired().take(segments_in(STEP_BYTES, self.segment_bytes_max).max(2));
+        step.enumerate()
+            .take_while(move |(index, end)| *end <= released || *index < overdue)
+            .map(|(_, end)| end)
     }
 
     /// Deletes expired segments. Failures only waste disk space, so they are logged and otherwise ignored.
     fn remove_old(&mut self) {
-        let released = self.retention_mark.released.load(Ordering::Acquire);
-        let overdue = self.excess().saturating_sub(self.waiting_max);
-        let step = self.ends_of_expired().take(segments_in(STEP_BYTES, self.segment_bytes_max).max(2));
-        let removable = step
-            .enumerate()
-            .take_while(|(index, end)| !self.awaits_archive(*end) && (*end <= released || *index < overdue));
-        let last = removable.last();
-        if let Some((_, end)) = last
+        let last = self.ends_of_due().take_while(|end| !self.awaits_archive(*end)).last();
+        if let Some(end) = last
             && let Err(error) = self.remove_before(end)
         {
             tracing::warn!(%error, "failed to delete old audit log segments");
@@ -278,6 +351,7 @@ impl Retention {
     pub(super) fn remove_before(&mut self, seq: u64) -> io::Result<()> {
         self.files.retain(|file| *file >= seq);
         self.lengths = self.lengths.split_off(&seq);
+        self.save_unarchived();
         let mut old = segments(&self.active)?.into_iter().take_while(|segment| segment.first_seq < seq);
         old.try_for_each(|segment| match fs::remove_file(segment.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

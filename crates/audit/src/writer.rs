@@ -83,13 +83,19 @@ impl Writer {
             self.maintain();
         }
         let space = self.reserve.space(self.clock.now());
-        self.journal.retention.remove_backlog(space);
-        if let Some(segments) = self.select_by_setting()
-            && let Err(error) = self.discard(segments, String::new())
+        if let Some(segments) =
+            self.journal.retention.remove_backlog(space).or_else(|| self.select_by_setting())
         {
+            self.discard_unasked(segments);
+        }
+        self.journal.retention.save_unarchived();
+        self.publish_space();
+    }
+
+    pub(super) fn discard_unasked(&mut self, segments: Discarded) {
+        if let Err(error) = self.discard(segments, String::new()) {
             tracing::error!(own_files = true, %error, "failed to delete audit segments to free the disk");
         }
-        self.publish_space();
     }
 
     pub(super) fn publish_space(&mut self) {
@@ -105,11 +111,8 @@ impl Writer {
     }
 
     fn select_by_setting(&mut self) -> Option<Discarded> {
-        let archives = self.shared.retention_mark.archives();
         // After a start, an archive that works must get its chance first.
-        let is_tried = !archives.is_empty() && archives.iter().all(|archive| archive.is_attempted);
-        drop(archives);
-        if !(self.journal.config.discards_unarchived && is_tried) {
+        if !(self.journal.config.discards_unarchived && self.shared.retention_mark.is_archive_attempted()) {
             return None;
         }
         let space = self.reserve.space(self.clock.now());
@@ -264,6 +267,7 @@ impl Writer {
             self.maintain();
         }
         let flushed = self.journal.flush();
+        self.journal.retention.save_unarchived();
         self.shared.failed(AuditError::Closed);
         drop((self.journal, self.lock));
         if let Some(stdout_copy) = &self.shared.stdout_copy {

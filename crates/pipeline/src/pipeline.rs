@@ -255,7 +255,7 @@ impl Pipeline {
             Ok(()) => response,
             Err(error) => {
                 self.metrics.unrecorded();
-                if matches!(error, AuditError::Reserved | AuditError::Leaving) {
+                if matches!(error, AuditError::Reserved | AuditError::Leaving | AuditError::DirectoryGone) {
                     return error_response(frontend, &AppError::from(error).into());
                 }
                 let message = "the audit log can't be written, so the response is withheld";

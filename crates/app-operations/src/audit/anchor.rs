@@ -37,6 +37,8 @@ pub struct AuditAnchor {
     due: PeriodicTimer,
     /// Whether the log has been verified to continue from the last anchor.
     is_verified: AtomicBool,
+    /// The record of the anchor that the log was last found to contain, or 0.
+    contained_seq: AtomicU64,
     /// How many breaks of the log the anchors show.
     anchored_breaks: AtomicU64,
     /// Whether this process found the data directory empty.
@@ -62,6 +64,7 @@ impl AuditAnchor {
             path,
             due,
             is_verified: AtomicBool::new(false),
+            contained_seq: AtomicU64::new(0),
             anchored_breaks: AtomicU64::new(0),
             started_empty: false,
         }
@@ -126,12 +129,21 @@ impl AuditAnchor {
         Ok(())
     }
 
+    /// Checks each anchor only once. While a full disk refuses the next anchor, the log may delete segments that this
+    /// one still covers.
     async fn log_contains(&self, newest: &AnchoredHead) -> Result<bool, AppError> {
+        if self.contained_seq.load(Ordering::Relaxed) == newest.seq {
+            return Ok(true);
+        }
         let path = self.path.clone();
         let head = Head { seq: newest.seq, hash: Hash::from_bytes(newest.hash) };
         let begins_by = newest.begins_by();
         let held = tokio::task::spawn_blocking(move || contains_head(&path, &head, begins_by)).await;
-        held.map_err(AppError::internal)?.map_err(AppError::internal)
+        let is_contained = held.map_err(AppError::internal)?.map_err(AppError::internal)?;
+        if is_contained {
+            self.contained_seq.store(newest.seq, Ordering::Relaxed);
+        }
+        Ok(is_contained)
     }
 
     async fn has_new_disk(&self) -> Result<bool, AppError> {

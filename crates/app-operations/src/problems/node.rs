@@ -161,7 +161,7 @@ impl NodeProblems {
             let required = self.audit_log.config().retention_days;
             let required =
                 required.map(|days| format!(", although {days} days must be kept")).unwrap_or_default();
-            let cause = format!("to free its disk, the node deleted {segments}{required}");
+            let cause = format!("{segments} were deleted before they were archived{required}");
             let fix = "Repair the archive, so that no more are lost. Then accept this loss.";
             (segments.last_seq, self.with_acceptance(self.problem(Code::AuditDiscarded, now, cause, fix)))
         });

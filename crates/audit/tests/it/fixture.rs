@@ -69,6 +69,7 @@ pub(crate) fn files(path: &Path) -> Vec<PathBuf> {
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .filter(|file| file != path && !file.to_string_lossy().ends_with(".lock"))
+        .filter(|file| !file.to_string_lossy().contains(".unarchived-"))
         .collect();
     files.sort();
     files.push(path.to_owned());

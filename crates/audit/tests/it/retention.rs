@@ -166,6 +166,55 @@ async fn a_start_without_the_archive_keeps_the_backlog_while_the_disk_has_room()
     assert_eq!(records(log.path())[0].seq, 1);
 }
 
+/// Writes a log whose first segment is archived, and returns the records of the other closed segments.
+async fn log_with_failing_archive(config: &AuditConfig) -> (u64, u64) {
+    let log = open(&AuditConfig { is_archived: true, ..config.clone() });
+    append(&log, 40).await;
+    let first = ClosedSegment::list(log.path()).unwrap()[1].first_seq;
+    log.update_archive("bucket", |archive| {
+        archive.records = Some((1, first - 1));
+        archive.is_attempted = true;
+    });
+    log.close().await.unwrap();
+    (first, log.active_from() - 1)
+}
+
+/// Regression test: they were deleted like any expired segment.
+#[tokio::test]
+async fn segments_that_waited_for_an_archive_that_is_now_off_are_discarded() {
+    let directory = tempfile::tempdir().unwrap();
+    let config = AuditConfig { segments_max: 2, ..small_segments(directory.path()) };
+    let waiting = log_with_failing_archive(&config).await;
+    written_log(&config, 0).await;
+    let log = open(&config);
+    assert_eq!(log.discarded(), None);
+    append(&log, 30).await;
+    until("the loss is reported", || log.discarded().is_some_and(|lost| lost.last_seq >= waiting.1)).await;
+    append(&log, 30).await;
+    log.close().await.unwrap();
+    let lost = log.discarded().unwrap();
+    assert_eq!((lost.first_seq, lost.last_seq, log.stats().breaks), (waiting.0, waiting.1, 0));
+    assert!(records(log.path())[0].seq > waiting.1 + 1, "later segments expire as usual");
+    assert_eq!(open(&config).discarded(), None);
+}
+
+/// Regression test: the anchors allow an expired segment to be missing, so its loss left no trace.
+#[tokio::test]
+async fn waiting_segments_that_were_deleted_while_the_node_was_stopped_are_recorded_once() {
+    let directory = tempfile::tempdir().unwrap();
+    let config = AuditConfig { segments_max: 1, is_archived: true, ..small_segments(directory.path()) };
+    let (first, _) = log_with_failing_archive(&config).await;
+    for file in &files(&config.path)[..3] {
+        fs::remove_file(file).unwrap();
+    }
+    let last = records(&config.path)[0].seq - 1;
+    for is_first_start in [true, false] {
+        let log = written_log(&config, 0).await;
+        assert_eq!((log.discarded().is_some(), log.stats().breaks), (is_first_start, 0));
+        assert_eq!(find_discards(log.path()).unwrap(), [format!("records {first} to {last}")]);
+    }
+}
+
 /// Regression test: it had expired, so its loss left no trace.
 #[tokio::test]
 async fn deleting_a_segment_that_waits_for_the_archive_is_a_break() {

@@ -57,6 +57,9 @@ async fn errors_about_own_files_are_problems_until_they_are_accepted() {
     assert_eq!((anchor(&vault).await.0, problem(&vault, "audit_broken").await), (Some(2), None));
     expect_code(&run(&vault, &["status", "--accept", "file_error", "--subject", "node 1"]), 0, "");
     assert_eq!(problem(&vault, "file_error").await, None);
+
+    fs::rename(vault.audit_path().parent().unwrap(), vault.data_dir().join("moved")).unwrap();
+    expect_code(&run(&vault, &["status", "--check"]), 5, "its directory is gone; restart the node");
 }
 
 /// Leaves a record that takes up most of a segment.
@@ -84,7 +87,7 @@ async fn expect_service(vault: &Vault) {
     wait_until("reads are served", async || read(vault).await.0 == 200).await;
 }
 
-/// Slow because the server looks after its segments once a second, and starts five times.
+/// Slow because the server looks after its segments once a second, and starts seven times.
 #[tokio::test]
 async fn a_disk_that_waiting_segments_have_filled_is_freed() {
     let Some(disk) = SmallDisk::mount(DISK_KIB) else { return };
@@ -112,16 +115,14 @@ async fn a_disk_that_waiting_segments_have_filled_is_freed() {
     expect_code(&run(&vault, &words), 0, "node 1 discarded records 1 to");
     expect_code(&run(&vault, &words), 0, "discarded nothing");
     expect_service(&vault).await;
-    wait_for_problem(&vault, "audit_discarded", "cause", "records 1 to").await;
+    wait_for_problem(&vault, "audit_discarded", "cause", "Records 1 to").await;
     let path = vault.audit_path();
     let verify = ["audit", "verify", "--path", path.to_str().unwrap(), "--accept-discarded"];
     expect_code(&run(&vault, &verify[..4]), 1, "FAILED: records 1 to");
     expect_code(&run(&vault, &verify), 0, "were discarded before they were archived");
     expect_code(&run(&vault, &["audit", "search", "--since", "1h"]), 1, "reaches back only to");
 
-    for (setting, value, is_loss) in
-        [("VAULT_AUDIT_DISCARD_UNARCHIVED", "true", true), ("VAULT_AUDIT_ARCHIVE", "false", false)]
-    {
+    for (setting, value) in [("VAULT_AUDIT_DISCARD_UNARCHIVED", "true"), ("VAULT_AUDIT_ARCHIVE", "false")] {
         disk.free();
         fill(&vault, &disk).await;
         let before = oldest(&vault);
@@ -134,8 +135,27 @@ async fn a_disk_that_waiting_segments_have_filled_is_freed() {
         vault.resume();
         expect_service(&vault).await;
         let discards = hyperion_vault_audit::find_discards(&path).unwrap();
-        assert_eq!(discards.iter().any(|text| text.starts_with(&format!("records {before} "))), is_loss);
+        assert!(discards.iter().any(|text| text.starts_with(&format!("records {before} "))), "{setting}");
         assert!(problem(&vault, "audit_discarded").await.is_some(), "it outlasts a restart");
         assert_eq!(problem(&vault, "audit_broken").await, None);
     }
+
+    // Regression test: a discard under a lower limit, which the full disk kept from being anchored, looked like tampering.
+    disk.free();
+    vault.terminate();
+    vault.set("VAULT_AUDIT_ARCHIVE", "true");
+    vault.set("VAULT_AUDIT_SEGMENTS_MAX", "100");
+    vault.resume();
+    fill(&vault, &disk).await;
+    vault.terminate();
+    let last = records(&vault).last().unwrap()["seq"].as_u64();
+    disk.leave(3_000 << 10);
+    vault.set("VAULT_AUDIT_SEGMENTS_MAX", "2");
+    vault.resume();
+    let before = oldest(&vault);
+    wait_until("the node is up", async || run(&vault, &["audit", "discard", "--yes"]).status.success()).await;
+    assert!(oldest(&vault) > before);
+    disk.free();
+    wait_until("the log is anchored again", async || anchor(&vault).await.1 > last).await;
+    assert_eq!((anchor(&vault).await.0, problem(&vault, "audit_broken").await), (Some(1), None));
 }
