@@ -7,12 +7,14 @@ use futures::future::BoxFuture;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject, roughly};
-use hyperion_vault_audit::{ArchiveState, AuditLog, Reach};
+use hyperion_vault_audit::{ArchiveState, AuditLog, DiskUse, Reach};
 use hyperion_vault_core::time::Timestamp;
 
 use super::with_discard_advice;
 
 const DAY_SECS: u64 = 86_400;
+/// The most that a node keeps free on its data disk, which usually holds the log too.
+const RESERVE_BYTES_MAX: u64 = 96 << 20;
 
 pub struct AuditRetention {
     pub audit_log: Arc<AuditLog>,
@@ -48,7 +50,7 @@ impl AuditRetention {
         let found = [
             (
                 Code::AuditArchiveFailing,
-                failures(&reach, self.audit_log.free_bytes(), config.discards_unarchived),
+                failures(&reach, self.audit_log.disk_use(), config.discards_unarchived),
             ),
             (
                 Code::AuditRetentionShort,
@@ -89,7 +91,7 @@ struct Finding {
     fix: String,
 }
 
-fn failures(reach: &Reach, free_bytes: u64, discards: bool) -> Option<Finding> {
+fn failures(reach: &Reach, disk: Option<DiskUse>, discards: bool) -> Option<Finding> {
     let causes: Vec<_> = reach
         .archives
         .iter()
@@ -97,22 +99,34 @@ fn failures(reach: &Reach, free_bytes: u64, discards: bool) -> Option<Finding> {
             Some(format!("Archiving to {} failed: {}", archive.location, archive.error.as_ref()?))
         })
         .collect();
-    let rate = reach.bytes_per_day.max(reach.latest_bytes_per_day).filter(|_| free_bytes < u64::MAX / 2);
-    let secs_left = rate.and_then(|rate| free_bytes.saturating_mul(DAY_SECS).checked_div(rate));
-    let when = secs_left.map_or_else(
-        || "fills up".to_owned(),
-        |secs| format!("is full in {} at the present rate", roughly(Duration::from_secs(secs))),
-    );
-    let consequence = if discards {
-        "Shortly before that, the node gives up the oldest segments."
-    } else {
-        "The node refuses requests shortly before that."
-    };
+    let outlook = outlook(disk, reach.bytes_per_day.max(reach.latest_bytes_per_day), discards);
     let fix = format!(
         "Make the destination writable for this node, which retries by itself. Until then it keeps the segments that \
-         the destination lacks, so its disk {when}. {consequence}"
+         the destination lacks, so {outlook}"
     );
     (!causes.is_empty()).then(|| Finding { cause: causes.join(". "), fix })
+}
+
+/// Says when the disk is full, and when the node acts. On a large disk or a quiet node, those are days apart.
+fn outlook(disk: Option<DiskUse>, bytes_per_day: Option<u64>, discards: bool) -> String {
+    let (consequence, floor_bytes_max) = if discards {
+        ("gives up the oldest segments", u64::MAX)
+    } else {
+        ("may refuse requests", RESERVE_BYTES_MAX)
+    };
+    let time_for = |bytes: u64| {
+        Some(roughly(Duration::from_secs(bytes.saturating_mul(DAY_SECS).checked_div(bytes_per_day?)?)))
+    };
+    let times = disk.filter(|disk| disk.total_bytes > 0).and_then(|disk| {
+        let usable_bytes = disk.free_bytes.saturating_sub(disk.wanted_bytes().min(floor_bytes_max));
+        time_for(disk.free_bytes).zip(time_for(usable_bytes))
+    });
+    match times {
+        Some((full, left)) => {
+            format!("its disk is full in {full} at the present rate. The node {consequence} in {left}.")
+        }
+        None => format!("its disk fills up. The node {consequence} before it is full."),
+    }
 }
 
 fn shortfall(reach: &Reach, segment_bytes: u64) -> Option<Finding> {
@@ -145,7 +159,41 @@ fn loss(reach: &Reach, now: Timestamp) -> Option<Finding> {
             format!("The archive in {} has a gap before {}", archive.location, rfc3339(archive.since?))
         }
     };
-    let fix = "Check that nothing else deletes the segments, such as a lifecycle rule. Put them back if you have \
-               copies, or silence this problem.";
+    let fix = "Unless the node discarded the segments to free its disk, check that nothing else deletes them, such as \
+               a lifecycle rule. Put them back if you have copies, or silence this problem.";
     Some(Finding { cause, fix: fix.to_owned() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    fn disk(free_mib: u64) -> DiskUse {
+        DiskUse {
+            total_bytes: 20_480 * MIB,
+            free_bytes: free_mib * MIB,
+            log_bytes: 0,
+            log_bytes_max: None,
+            discardable: None,
+        }
+    }
+
+    #[test]
+    fn time_left_ends_where_the_node_refuses_or_discards() {
+        assert_eq!(
+            outlook(Some(disk(120)), Some(24 * MIB), false),
+            "its disk is full in about 5 days at the present rate. The node may refuse requests in about 24 hours."
+        );
+        assert_eq!(
+            outlook(Some(disk(1_152)), Some(256 * MIB), true),
+            "its disk is full in about 4 days at the present rate. The node gives up the oldest segments in about \
+             12 hours."
+        );
+        for (disk, rate) in [(None, Some(MIB)), (Some(disk(120)), None), (Some(disk(120)), Some(0))] {
+            let unknown = "its disk fills up. The node may refuse requests before it is full.";
+            assert_eq!(outlook(disk, rate, false), unknown);
+        }
+    }
 }
