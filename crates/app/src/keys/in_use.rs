@@ -13,8 +13,8 @@ use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::secret::SealedVersion;
 use parking_lot::Mutex;
 
-/// How often per period a pending key is offered to the cache again, because no read refreshes it. The cache makes a
-/// call only late in the key's lifetime.
+/// How often per period the pending keys are offered to the cache again, because no read refreshes them. The cache makes
+/// a call only late in a key's lifetime.
 const PENDING_CHECKS_PER_PERIOD: u32 = 5;
 
 /// Tells one wrapped key from another, and reveals nothing about either.
@@ -50,6 +50,7 @@ struct State {
     entries: BTreeMap<SecretName, Entry>,
     /// Whether an entry may lack its stored key for another reason than a change of the state.
     needs_check: bool,
+    pending_offered_at: Option<Instant>,
 }
 
 struct Entry {
@@ -57,12 +58,11 @@ struct Entry {
     /// The keys that were last unwrapped, or tried. They may have left the cache since.
     current: Option<KeyHash>,
     pending: Option<KeyHash>,
-    pending_set_at: Instant,
 }
 
 impl Entry {
     fn new(used_at: Instant, current: Option<KeyHash>) -> Entry {
-        Entry { used_at, current, pending: None, pending_set_at: used_at }
+        Entry { used_at, current, pending: None }
     }
 
     fn key(&mut self, stage: Stage) -> &mut Option<KeyHash> {
@@ -82,14 +82,11 @@ impl SecretsInUse {
     /// Records a read, with the key that it got, if any.
     pub fn record(&self, name: &SecretName, key: Option<KeyHash>) {
         let used_at = Instant::now();
-        let State { entries, needs_check } = &mut *self.state.lock();
+        let State { entries, needs_check, .. } = &mut *self.state.lock();
         // The version may have been replaced while the read waited for its key.
         if let Some(entry) = entries.get_mut(name) {
             *needs_check |= key.is_some_and(|key| entry.current.replace(key) != Some(key));
             *needs_check |= used_at - std::mem::replace(&mut entry.used_at, used_at) >= self.period;
-            if used_at - entry.pending_set_at >= self.period / PENDING_CHECKS_PER_PERIOD {
-                *needs_check |= entry.pending.take().is_some();
-            }
             return;
         }
         // A check also makes room, by removing the secrets that are no longer in use.
@@ -127,16 +124,20 @@ impl SecretsInUse {
         let state = &mut *self.state.lock();
         if let Some(entry) = state.entries.get_mut(name) {
             *entry.key(stage) = key;
-            if stage == Stage::Pending {
-                entry.pending_set_at = Instant::now();
-            }
             state.needs_check |= key.is_none();
         }
     }
 
-    /// Whether a read or a failed unwrap since the last call is a reason to compare the keys with the stored ones.
+    /// Whether a read, a failed unwrap or the age of a pending key is a reason to compare the keys with the stored ones.
     pub fn take_needs_check(&self) -> bool {
-        std::mem::take(&mut self.state.lock().needs_check)
+        let state = &mut *self.state.lock();
+        if state.pending_offered_at.is_none_or(|at| at.elapsed() >= self.period / PENDING_CHECKS_PER_PERIOD) {
+            state.pending_offered_at = Some(Instant::now());
+            for entry in state.entries.values_mut() {
+                state.needs_check |= entry.pending.take().is_some();
+            }
+        }
+        std::mem::take(&mut state.needs_check)
     }
 
     /// Returns the name that follows `last`. It may have just gone out of use.
@@ -174,7 +175,7 @@ mod tests {
 
     /// Regression test: followers lost the key of a rotation that stayed pending for longer than the cache's lifetime.
     #[tokio::test(start_paused = true)]
-    async fn reads_keep_the_pending_key_ready() {
+    async fn pending_key_stays_ready_while_its_secret_is_in_use() {
         let in_use = SecretsInUse::new(PERIOD, 10);
         let name = SecretName::parse("db").unwrap();
         let is_due_after_read = || {
@@ -187,6 +188,12 @@ mod tests {
             advance(PERIOD / 10).await;
             assert_eq!(is_due_after_read(), (false, false));
             advance(PERIOD / 10).await;
+        }
+        // It must not expire between two reads either.
+        for _ in 0..4 {
+            assert!(in_use.take_needs_check() && in_use.lacks(&name, Stage::Pending, NEXT));
+            in_use.set_key(&name, Stage::Pending, Some(NEXT));
+            advance(PERIOD / 5).await;
         }
         advance(PERIOD).await;
         assert!(!in_use.lacks(&name, Stage::Pending, KeyHash(3)));
