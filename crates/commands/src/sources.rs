@@ -169,13 +169,17 @@ impl Sources {
         let is_temporary = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&is_temporary);
         let client = client.on_temporary_read(move || flag.store(true, Ordering::Relaxed));
+        let renames = match self.project_with_overrides() {
+            Some(project) => project.renames_for_personal(&client).await,
+            None => None,
+        };
         let mut secrets = Secrets::new(&client);
         for (assignment, _) in &self.assignments {
             assignment.read(&client, &mut secrets).await?;
         }
         let plan = resolver::resolve(&client, &self.layers, &mut secrets).await?;
         let attached = match self.project_with_overrides() {
-            Some(project) => project.attach_personal(&client, plan.chosen()).await,
+            Some(project) => project.attach_personal(&client, plan.chosen(), renames).await,
             None => Ok(()),
         };
         let values = match attached.and_then(|()| self.merge(&plan, &mut secrets, naming)) {

@@ -14,6 +14,7 @@ use std::time::Duration;
 use anyhow::Context;
 use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::layers::EnvironmentRecord;
+use hyperion_vault_api::projects::EnvironmentRename;
 use hyperion_vault_formats::limits::FILE_BYTES_MAX;
 use hyperion_vault_formats::{Entries, OutputFormat, read_map, write};
 use hyperion_vault_platform::{dirs, private};
@@ -102,11 +103,22 @@ impl Project {
         Ok(entries)
     }
 
+    /// Returns the project's renames if overrides that are kept by name may need them. Ask before reading the environment,
+    /// because that can be the last use of the token.
+    pub(crate) async fn renames_for_personal(&self, client: &Client) -> Option<Vec<EnvironmentRename>> {
+        let has_id = || self.environment().is_ok_and(|it| id_in(&self.known_ids(), &it).is_some());
+        if !by_name::has_files() || has_id() {
+            return None;
+        }
+        by_name::list_renames(self, client).await
+    }
+
     /// Takes note of the `record` that the server has just sent for the chosen environment. It spends no use of a token.
     pub(crate) async fn attach_personal(
         &self,
         client: &Client,
         record: Option<&EnvironmentRecord>,
+        renames: Option<Vec<EnvironmentRename>>,
     ) -> anyhow::Result<()> {
         if self.name.is_none() || !has_any() {
             return Ok(());
@@ -128,7 +140,8 @@ impl Project {
                 return Err(error);
             }
         }
-        by_name::migrate(self, client, &[(environment, id)], may_be_renamed).await
+        let renames = if may_be_renamed { renames } else { Some(Vec::new()) };
+        by_name::migrate(self, client, &[(environment, id)], renames).await
     }
 
     /// Asks which environments the project's names stand for, before a command changes overrides. A user without any makes
@@ -160,7 +173,7 @@ impl Project {
             let id = id_in(&ids, &it);
             (it, id)
         }));
-        by_name::migrate(self, client, &identified, true).await
+        by_name::migrate(self, client, &identified, None).await
     }
 
     /// Without a token, only the read of an environment tells its ID.
@@ -177,7 +190,7 @@ impl Project {
             return Ok(());
         }
         let record = found.lock().take();
-        self.attach_personal(client, record.as_ref()).await
+        self.attach_personal(client, record.as_ref(), None).await
     }
 
     /// Moves overrides that have no ID. A server that records no renames could not tell later where they belong.

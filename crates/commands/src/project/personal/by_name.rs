@@ -28,17 +28,18 @@ fn file_before(project: &Project, map: &str, rename: &EnvironmentRename) -> Opti
     file("", &json!([project.vault, project.mount, map, rename.at]), "json")
 }
 
-/// Gives each of the `environments`, which comes with its ID if it has one, the files that were written for it.
+/// Gives each of the `environments`, which comes with its ID if it has one, the files that were written for it. It asks
+/// for the project's `renames` unless they are given.
 pub(super) async fn migrate(
     project: &Project,
     client: &Client,
     environments: &[(Environment, Option<&str>)],
-    may_be_renamed: bool,
+    renames: Option<Vec<EnvironmentRename>>,
 ) -> anyhow::Result<()> {
     if !has_files() {
         return Ok(());
     }
-    let renames = if may_be_renamed { list_renames(project, client).await } else { Some(Vec::new()) };
+    let renames = if renames.is_none() { list_renames(project, client).await } else { renames };
     let Some(renames) = renames else {
         for (environment, _) in environments.iter().filter(|(_, id)| id.is_some()) {
             warn_if_waiting(project, environment)?;
@@ -82,13 +83,13 @@ pub(super) fn absorb(mut target: Personal, source: Option<PathBuf>) -> anyhow::R
     }
 }
 
-fn has_files() -> bool {
+pub(super) fn has_files() -> bool {
     let files = folder().and_then(|folder| fs::read_dir(folder).ok()).into_iter().flatten().flatten();
     files.map(|file| file.path()).any(|path| path.extension().is_some_and(|extension| extension == "json"))
 }
 
 /// Returns `None` if the server can't tell now.
-async fn list_renames(project: &Project, client: &Client) -> Option<Vec<EnvironmentRename>> {
+pub(super) async fn list_renames(project: &Project, client: &Client) -> Option<Vec<EnvironmentRename>> {
     let name = project.name.as_ref().filter(|_| client.has_credentials())?;
     let client = client.clone().reaching_within(Duration::ZERO);
     let project = if FullPath::is_full(name) { name.clone() } else { format!("/{}/{name}", client.mount()) };
