@@ -232,6 +232,7 @@ async fn copy_role(run: &Run<'_>, path: &str, kind: &str, entropy: &dyn Entropy)
     // Vault omits these fields while they are unset.
     let optional: &[_] = match kind {
         "kubernetes" => &[("audience", Value::Null)],
+        "jwt" | "oidc" if run.source.is_native => &[(fields::MERGE_REQUESTS, Value::Null)],
         "token" => &[("token_bound_cidrs", Value::Null), ("token_num_uses", json!(0))],
         _ => &[],
     };
@@ -253,6 +254,12 @@ async fn copy_role(run: &Run<'_>, path: &str, kind: &str, entropy: &dyn Entropy)
         _ => {
             if fields::is_set(&resource.wanted, "groups_claim") && !run.source.is_native {
                 resource.wanted.insert("groups_claim_required".to_owned(), json!(true));
+            }
+            if fields::implies_refusal(&resource.wanted) && !run.source.is_native {
+                let problem =
+                    "Unlike the source, this vault refuses GitLab's merge requests for these claims.";
+                let next_step = "To admit them, write refuse_merge_requests=false to the role.";
+                run.report(Category::Manual.at(path, problem, next_step));
             }
             resource.copy(run).await
         }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hyperion_vault_core::auth::JwtRole;
 use jiff::SignedDuration;
 use serde_json::{Map, Value, json};
 
@@ -9,6 +10,8 @@ use crate::journal::Fingerprint;
 
 /// A setting as the Vault API returns it.
 pub(crate) type Fields = Map<String, Value>;
+
+pub(crate) const MERGE_REQUESTS: &str = JwtRole::MERGE_REQUESTS_FIELD;
 
 /// The fields that a server omits from a response while they are unset.
 const OMITTED_WHILE_UNSET: [&str; 12] = [
@@ -23,7 +26,7 @@ const OMITTED_WHILE_UNSET: [&str; 12] = [
     "listing_visibility",
     "oidc_scopes",
     "passthrough_request_headers",
-    "refuse_merge_requests",
+    MERGE_REQUESTS,
 ];
 
 /// The fields that a server returns as a duration in Go's format.
@@ -87,6 +90,7 @@ pub(crate) fn update(wanted: &Fields, found: &Fields) -> Fields {
         (Value::Null, Some(Value::Array(_))) => Some(json!([])),
         (Value::Null, Some(Value::Object(_))) => Some(json!({})),
         (Value::Null, Some(Value::String(_))) => Some(json!("")),
+        (Value::Null, Some(Value::Bool(_))) if name == MERGE_REQUESTS => Some(json!("auto")),
         (Value::Null, _) => None,
         _ => Some(value.clone()),
     };
@@ -103,9 +107,21 @@ fn is_known(found: &Fields, name: &str) -> bool {
     found.contains_key(name) || OMITTED_WHILE_UNSET.contains(&name)
 }
 
-/// Returns an empty map for a field that is missing or has its type's zero value.
+/// Whether a JWT role's claims make this vault refuse merge requests, which 0.7.0 does without showing it.
+pub(crate) fn implies_refusal(role: &Fields) -> bool {
+    let claims = role.get("bound_claims").and_then(Value::as_object).into_iter().flatten();
+    let bound_claims = claims.map(|(claim, _)| (claim.clone(), Vec::new())).collect();
+    let user_claim = text(role, "user_claim").to_owned();
+    JwtRole { user_claim, bound_claims, ..JwtRole::default() }.is_for_gitlab_ref()
+}
+
+/// Returns an empty map for a field that is missing or has its default, which is usually its type's zero value.
 fn canonical(fields: &Fields, name: &str) -> Canonical {
     match fields.get(name) {
+        Some(value @ Value::Bool(refuses)) if name == MERGE_REQUESTS => {
+            let is_default = *refuses == implies_refusal(fields);
+            (!is_default).then(|| (String::new(), strings(name, value))).into_iter().collect()
+        }
         None | Some(Value::Bool(false)) => Canonical::new(),
         Some(Value::Number(number)) if number.as_u64() == Some(0) => Canonical::new(),
         Some(Value::Object(entries)) => {
@@ -160,6 +176,29 @@ mod tests {
         assert_eq!(differing(&wanted, &found), ["list"]);
         assert_ne!(fingerprint(&wanted, &found), before);
         assert_eq!(update(&wanted, &found)["list"], json!([]));
+    }
+
+    #[test]
+    fn compares_the_rule_for_merge_requests_by_its_effect() {
+        let role = |fourth_claim: &str, refuses: Value| {
+            let claims = json!({"project_path": "org/shop", "ref": "main", "ref_type": "branch", fourth_claim: "true"});
+            let mut role =
+                object(json!({"user_claim": "sub", "bound_claims": claims, MERGE_REQUESTS: refuses}));
+            role.retain(|_, value| !value.is_null());
+            role
+        };
+        for (claim, implied) in [("ref_protected", true), ("environment", false)] {
+            let [hidden, shown, opposite] =
+                [json!(null), json!(implied), json!(!implied)].map(|it| role(claim, it));
+            assert!(differing(&shown, &hidden).is_empty());
+            assert_eq!(fingerprint(&shown, &shown), fingerprint(&hidden, &hidden));
+            assert_eq!(differing(&opposite, &hidden), [MERGE_REQUESTS]);
+            assert_eq!(differing(&opposite, &shown), [MERGE_REQUESTS]);
+            let automatic = select(&hidden, &["user_claim", "bound_claims", MERGE_REQUESTS]);
+            assert_eq!(differing(&automatic, &opposite), [MERGE_REQUESTS]);
+            assert_eq!(update(&automatic, &opposite)[MERGE_REQUESTS], "auto");
+            assert!(!update(&automatic, &hidden).contains_key(MERGE_REQUESTS));
+        }
     }
 
     #[test]

@@ -18,6 +18,10 @@ async fn inherited_ttls_alias_ids_and_quotas_are_kept() {
         "auth/machines/role/a",
         json!({"role_id": "a-role-id", "bind_secret_id": false, "token_bound_cidrs": "127.0.0.0/8"}),
     );
+    post("sys/auth/gitlab", json!({"type": "jwt"}));
+    let claims =
+        json!({"project_path": "org/shop", "ref": "main", "ref_protected": "true", "ref_type": "branch"});
+    post("auth/gitlab/role/main", json!({"role_type": "jwt", "user_claim": "sub", "bound_claims": claims}));
     post("sys/mounts/plain", json!({"type": "kv"}));
     post("sys/quotas/rate-limit/slow", json!({"path": "plain/", "rate": 100.5}));
     let credential = json!({"role_id": "a-role-id"});
@@ -35,6 +39,7 @@ async fn inherited_ttls_alias_ids_and_quotas_are_kept() {
     assert_eq!(servers.read("sys/quotas/rate-limit/slow").await["path"], "moved/");
     let again = servers.migrate(&["--rename-mount=plain=moved"], 0);
     assert_eq!(total(&again, "created") + total(&again, "updated"), 0);
+    assert!(again["findings"].to_string().contains("refuse_merge_requests=false"), "{again}");
 
     let twin = json!({"name": "twin", "mount_accessor": copy["mount_accessor"], "import_id": alias["id"]});
     assert!(servers.post("identity/entity-alias", twin, 400).await.to_string().contains("another alias"));
