@@ -36,13 +36,13 @@ pub(crate) async fn list(review: &AccessReview, call: &mut Call) -> HandlerResul
 pub(crate) async fn disable(people: &People, call: &mut Call) -> HandlerResult {
     let (caller, person) = requested(people, call).await?;
     people.set_disabled(&caller, &person, true, &mut call.audit).await?;
-    Ok(changed([person.label()]))
+    Ok(changed([person.full_name()]))
 }
 
 pub(crate) async fn enable(people: &People, call: &mut Call) -> HandlerResult {
     let (caller, person) = requested(people, call).await?;
     people.enable(&caller, &person, &mut call.audit).await?;
-    Ok(changed([person.label()]))
+    Ok(changed([person.full_name()]))
 }
 
 /// A response without content, which has the full names of the people whom the request has changed.

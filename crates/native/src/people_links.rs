@@ -18,5 +18,5 @@ pub(crate) async fn link(people: &People, call: &mut Call) -> HandlerResult {
     } else {
         people.link(&caller, (&person, &other), &mut call.audit).await?;
     }
-    Ok(changed([person.label(), other.label()]))
+    Ok(changed([person.full_name(), other.full_name()]))
 }

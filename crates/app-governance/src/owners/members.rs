@@ -133,7 +133,7 @@ impl Owners {
         };
         let (change, has_tokens) = self.replica.change_all(plan, audit).await?;
         announce(&subject, &change, has_tokens);
-        Ok(subject.label().to_owned())
+        Ok(subject.full_name().to_owned())
     }
 
     fn role_change(

@@ -208,7 +208,7 @@ impl Owners {
                 format!("{} access to {}", new.level, new.environment),
             ));
         }
-        let name = holder.label().to_owned();
+        let name = holder.full_name().to_owned();
         let holder = holder.clone();
         let search = self.review.blocking(move |review| {
             let logins = review.with_linked(&Directory::default(), holder)?;

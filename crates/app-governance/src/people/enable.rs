@@ -25,7 +25,7 @@ impl People {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let id = self.set_disabled(caller, person, false, audit).await?.id;
-        let name = person.label();
+        let name = person.full_name();
         if !person.is_disabled() {
             request::notify(format!("{name} was not disabled, so nothing changed"));
             return Ok(());

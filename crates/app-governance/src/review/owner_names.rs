@@ -29,7 +29,7 @@ impl OwnerNames for AccessReview {
                 id: owner.id,
                 mount: owner.method.as_ref().map(|(path, _)| path.clone()),
                 alias: owner.short_name().to_owned(),
-                full_name: owner.label().to_owned(),
+                full_name: owner.full_name().to_owned(),
                 given: name.to_owned(),
             })
         })

@@ -14,6 +14,7 @@ use hyperion_vault_core::identity::{Ambiguous, Fit, IdentityKind, Naming};
 use hyperion_vault_core::policy::fold_case;
 
 pub use self::entities::NamedLogin;
+use super::namesakes::Named;
 use super::{AccessReview, Directory, Scope, Subject, SubjectKind};
 
 const NO_SUCH_GROUP: AppError = AppError::NotFound("no such group");
@@ -82,7 +83,8 @@ impl AccessReview {
         who: &str,
         sought: Sought,
     ) -> Result<Vec<Subject>, AppError> {
-        let named = self.named(listed, who, |subject| subject.kind == SubjectKind::Person).await?;
+        let mut named = self.named(listed, who, |subject| subject.kind == SubjectKind::Person).await?;
+        Box::pin(self.mark_former_holders(listed, who, &mut named)).await?;
         match sought {
             Sought::Current if named.subjects.is_empty() => Err(AppError::NotFound(
                 "no such person; someone who uses single sign-on must have logged in once",
@@ -92,6 +94,32 @@ impl AccessReview {
             Sought::Entity => self.holders_of_entities(who, named),
             Sought::Member => Box::pin(self.possible_members(who, named)).await,
         }
+    }
+
+    /// Gives an exact name to those who were found by another name than their username, if that has a new holder.
+    async fn mark_former_holders(
+        &self,
+        listed: &Directory,
+        who: &str,
+        named: &mut Named,
+    ) -> Result<(), AppError> {
+        for mounted in self.questions.logins.directories()? {
+            let path = mounted.name();
+            if named.doubts.iter().any(|(silent, _)| silent == path) {
+                continue;
+            }
+            let asked = mounted.username_in(who).map(fold_case);
+            for person in &mut named.subjects {
+                let is_settled = person.exact.is_some() || person.account.is_some();
+                if is_settled || !person.is_at(path) || asked == Some(fold_case(person.short_name())) {
+                    continue;
+                }
+                let holders = self.named(listed, &person.name, |_| false).await?.subjects;
+                person.exact =
+                    holders.into_iter().find(|holder| holder.id == person.id).and_then(|it| it.exact);
+            }
+        }
+        Ok(())
     }
 }
 
@@ -138,6 +166,12 @@ impl Subject {
     #[must_use]
     pub fn label(&self) -> &str {
         self.known_as.as_deref().unwrap_or(&self.name)
+    }
+
+    /// The name to report after a change: the label, unless a namesake has that too.
+    #[must_use]
+    pub fn full_name(&self) -> &str {
+        self.exact.as_ref().map_or(self.label(), |(name, _)| name)
     }
 
     /// Tells the subject from others that an ambiguous name can mean.

@@ -53,6 +53,10 @@ impl AccessReview {
         if let Some((path, _)) = found.first().and_then(|first| first.method.clone())
             && found.iter().all(|one| one.is_from_directory() && one.is_at(&path))
         {
+            let who = match found.as_slice() {
+                [Subject { exact: Some((name, _)), .. }] => name.as_str(),
+                _ => who,
+            };
             let name = who.rsplit('/').next().unwrap_or(who);
             let name = name.strip_prefix("person:").unwrap_or(name).to_owned();
             return Ok(NamedLogin {
@@ -234,7 +238,7 @@ impl Collector<'_> {
 }
 
 impl Subject {
-    fn is_at(&self, path: &AuthName) -> bool {
+    pub(super) fn is_at(&self, path: &AuthName) -> bool {
         self.method.as_ref().is_some_and(|(own, _)| own == path)
     }
 

@@ -299,7 +299,7 @@ async fn member_ids(
                         AppError::Rejected(ErrorCode::NotFound, advice) => AppError::Invalid(advice),
                         other => other,
                     })?;
-                request::notify(format!("the full name of {name} is {}", person.label()));
+                request::notify(format!("the full name of {name} is {}", person.full_name()));
                 ui.people.entity_id(&user.principal, &person, &mut call.audit).await?
             }
             None => IdentityId::parse(&name)

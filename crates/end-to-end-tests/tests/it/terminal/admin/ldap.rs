@@ -88,6 +88,18 @@ async fn second_factors_and_groups_go_to_whom_the_directory_names() {
     for line in ["mfa enroll bob", "mfa reset bob --yes", "group create ops --member bob"] {
         cli.expect(&format!("{line} --path ldap"), 1, "or bob~new");
     }
+    let entity = cli.json("list identity/entity/id")["keys"][0].as_str().unwrap().to_owned();
+    cli.ok(&format!("write identity/entity/id/{entity} name=first"));
+    cli.ok("group create staff");
+    for name in [entity.as_str(), "entity:first"] {
+        cli.expect(&format!("group edit staff --add-member {name}"), 0, "added ldap/bob~");
+        assert_eq!(cli.json("read identity/group/name/staff")["data"]["member_entity_ids"], json!([entity]));
+        cli.expect(&format!("group edit staff --remove-member {name}"), 0, "removed ldap/bob~");
+        cli.expect(&format!("mfa enroll {name}"), 1, &format!("a second factor of {name} already"));
+        for verb in ["disable", "enable"] {
+            cli.expect(&format!("user {verb} {name}"), 0, "full name: ldap/bob~");
+        }
+    }
     cli.ok("project create wiki -e dev");
     cli.expect("project edit wiki --add-owner bob", 1, "or ldap/bob~new");
     cli.expect("project edit wiki --add-owner bob~new", 1, "must log in once");
