@@ -68,10 +68,7 @@ const SIGN: Route = Route::new(Verb::Write, "root/sign-intermediate", "pki.inter
     .with_outputs(&[PEM, ISSUING_CA, SERIAL, EXPIRATION]);
 const SELF_ISSUED_SINCE: u32 = 18;
 const CROSS_SIGN: Route = Route::new(Verb::Write, "root/sign-self-issued", "pki.self_issued_sign", Change)
-    .titled(
-        "Cross-sign a root",
-        "Signs another CA's self-issued certificate, and keeps its names and key.",
-    )
+    .titled("Cross-sign a root", "Signs another CA's self-issued certificate, and keeps its names and key.")
     .as_powerful_as("sign-intermediate")
     .with_path_fields(&[ISSUER_IN_PATH])
     .with_fields(&[
