@@ -46,7 +46,8 @@ async fn no_logged_password_ever_works() {
         drop(held);
         // Waits for the end of that transaction.
         server.sql(&format!("ALTER ROLE {role} CONNECTION LIMIT -1"));
-        let (verifier, logged) = (verifier(&server, role), logged_passwords(&server, role));
+        let verifier = verifier(&server, role);
+        let logged = logged_passwords(&server, role);
         fixture.advance(0).await;
         assert_ne!(self::verifier(&server, role), verifier, "the retry needs no wait");
         assert_eq!(logged_passwords(&server, role), logged);
@@ -206,7 +207,8 @@ async fn password_that_failed_its_test_is_still_tried_after_it_is_replaced() {
     for (role, rotation) in [("app", "rotate-role/app"), ("vault", "rotate-root/db")] {
         let before = verifier(&server, role);
         fixture.interrupt(Fault::LostResponse, Write, rotation, Value::Null).await;
-        let (hidden, password) = (verifier(&server, role), logged_passwords(&server, role).pop().unwrap());
+        let hidden = verifier(&server, role);
+        let password = logged_passwords(&server, role).pop().unwrap();
         server.sql(&format!("ALTER ROLE {role} PASSWORD '{before}'"));
         fixture.advance(45).await;
         assert!(!server.can_log_in(role, &password));

@@ -102,7 +102,8 @@ async fn call(node: &Server, path: &str, body: Option<Value>) -> (u16, Value) {
 
 /// Regression test: a GitLab role could not be written back as it was read.
 async fn accepts_only_the_implied_rule(node: &Server) {
-    let (path, field) = ("auth/jwt/role/main", "refuse_merge_requests");
+    let path = "auth/jwt/role/main";
+    let field = "refuse_merge_requests";
     let write = async |body: Value| call(node, path, Some(body)).await;
     let read = async || call(node, path, None).await.1["data"].take();
     let mut claims =

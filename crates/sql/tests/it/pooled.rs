@@ -90,13 +90,15 @@ async fn own_password_is_kept_if_only_the_pool_rejects_it() {
     let server = server();
     server.sql("CREATE ROLE staff ROLE app; ALTER ROLE app SET role = staff");
     let pool = Pool::with_users(&server, None, &format!("\"{APP}\" \"{FIRST_PASSWORD}\"\n"));
-    let (app, second) = (identifier(APP), plaintext("second"));
+    let app = identifier(APP);
+    let second = plaintext("second");
     let connect = |host: String| {
         let target = TestTarget { kind: "postgres_plaintext", ..TestTarget::at(vec![host]) };
         let login = Login { username: identifier(APP), password: plaintext(FIRST_PASSWORD) };
         (Connection::of_target(&target.target(), login), target.client)
     };
-    let ((direct, client), (pooled, _)) = (connect(server.host()), connect(pool.host()));
+    let (direct, client) = connect(server.host());
+    let (pooled, _) = connect(pool.host());
     // The pool has no open connection yet, so the database checks the former password in both cases.
     for connection in [&direct, &pooled] {
         assert_eq!(is_in_effect(&client, connection, &app, &second).await, Ok(false));

@@ -69,7 +69,8 @@ impl Moves {
             }
             return None;
         };
-        let (own, other) = (change.name.clone(), self.unpaired.remove(position)?.name);
+        let own = change.name.clone();
+        let other = self.unpaired.remove(position)?.name;
         Some(if change.kind == ChangeKind::Deleted { (own, other) } else { (other, own) })
     }
 }

@@ -193,7 +193,8 @@ fn overrides_claims(setting: &ClusterSetting) -> bool {
 /// An older node goes by a JWT role's claims alone. Clients write back what a read has shown, so a value that agrees with
 /// the claims is accepted, but not stored. Returns the notice that says so.
 fn fit_to_level(setting: &mut ClusterSetting, level: u32) -> Result<Option<&'static str>, AppError> {
-    let (field, since) = (JwtRole::MERGE_REQUESTS_FIELD, JwtRole::MERGE_REQUESTS_SINCE);
+    let field = JwtRole::MERGE_REQUESTS_FIELD;
+    let since = JwtRole::MERGE_REQUESTS_SINCE;
     if level < since && overrides_claims(setting) {
         return Err(field_too_new(field, since, level));
     }

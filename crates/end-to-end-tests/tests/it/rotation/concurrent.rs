@@ -151,7 +151,8 @@ async fn unresponsive_database_delays_no_other_database() {
     const SILENT: usize = 64;
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let host = silent.local_addr().unwrap().to_string();
-    let (server, vault) = (super::server(), Vault::start(&[]));
+    let server = super::server();
+    let vault = Vault::start(&[]);
     vault.expect(Method::POST, "/v1/secrets", super::secret(&server, 86_400), 201).await;
     let hung = (0..SILENT).map(|number| {
         let target = json!({"type": "postgres", "hosts": [host], "database": format!("db{number}"), "sslmode": "disable"});

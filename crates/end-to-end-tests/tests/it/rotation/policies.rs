@@ -71,7 +71,8 @@ async fn plaintext_password_of_a_failed_statement_is_never_set() {
     // Waits for the end of that transaction.
     server.sql("ALTER ROLE app CONNECTION LIMIT -1");
     vault.expect(Method::POST, &format!("{SECRET}/rotate"), Value::Null, 200).await;
-    let (new, log) = (password(&vault).await, server.log());
+    let new = password(&vault).await;
+    let log = server.log();
     assert!(server.can_log_in("app", &new));
     assert!(log.contains("ALTER ROLE \"app\" PASSWORD") && !log.contains(&new), "{log}");
 }

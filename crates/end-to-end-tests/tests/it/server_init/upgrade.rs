@@ -24,7 +24,8 @@ impl Sites {
     /// Runs each step at both servers, and then the cron jobs. `period` makes the names of new things unique.
     fn work(&self, steps: &str, period: &str) {
         for step in Step::parse_all(&steps.replace("{period}", period)) {
-            let (expected, actual) = (self.unchanged.run(&step), self.upgraded.run(&step));
+            let expected = self.unchanged.run(&step);
+            let actual = self.upgraded.run(&step);
             compare(&step, &expected, &actual);
             self.upgraded.run_cron_jobs(&step.line);
         }

@@ -122,7 +122,8 @@ impl Site {
 
     pub(super) async fn rebuild_with_release(self) -> Site {
         drop(self.server);
-        let (port, environment) = (self.machine.port, self.machine.environment.clone());
+        let port = self.machine.port;
+        let environment = self.machine.environment.clone();
         let machine = Machine { port, environment, program: released_binary(), ..Machine::new() };
         let backup = self.laptop.home.path().join("nightly.jsonl");
         let kit = kit_of(&self.machine);
