@@ -46,10 +46,7 @@ fn has_newest_additions(rows: &dyn Rows, keys: &KeySet) -> Result<bool, StateFau
         if matches!(stored.setting.kind(), SettingKind::Project | SettingKind::JwtRole) {
             stored.open(keys);
         }
-        // An earlier release goes by a role's claims alone.
-        let overrides_claims = matches!(&stored.setting, ClusterSetting::JwtRole(role)
-            if role.refuses_merge_requests() != role.is_for_gitlab_ref());
-        if overrides_claims
+        if matches!(&stored.setting, ClusterSetting::JwtRole(role) if role.overrides_claims())
             || matches!(&stored.setting, ClusterSetting::Project(it) if it.level() > PREVIOUS_LEVEL)
         {
             return Ok(true);

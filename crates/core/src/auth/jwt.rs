@@ -110,6 +110,12 @@ impl JwtRole {
         self.merge_requests_field().unwrap_or_else(|| self.is_for_gitlab_ref())
     }
 
+    /// Whether the field says something else than the claims imply. An earlier release goes by the claims alone.
+    #[must_use]
+    pub fn overrides_claims(&self) -> bool {
+        self.refuses_merge_requests() != self.is_for_gitlab_ref()
+    }
+
     /// Returns `None` if the role's claims decide.
     #[must_use]
     pub fn merge_requests_field(&self) -> Option<bool> {

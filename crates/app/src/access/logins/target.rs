@@ -187,7 +187,7 @@ impl RouteTarget<'_> {
 }
 
 fn overrides_claims(setting: &ClusterSetting) -> bool {
-    matches!(setting, ClusterSetting::JwtRole(role) if role.refuses_merge_requests() != role.is_for_gitlab_ref())
+    matches!(setting, ClusterSetting::JwtRole(role) if role.overrides_claims())
 }
 
 /// An older node goes by a JWT role's claims alone. Clients write back what a read has shown, so a value that agrees with
