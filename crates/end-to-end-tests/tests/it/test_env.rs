@@ -32,3 +32,8 @@ fn number(name: &str) -> Option<u64> {
 pub(crate) fn long() -> bool {
     number("VAULT_TEST_LONG").is_some_and(|long| long > 0)
 }
+
+/// Returns the path of the latest release's executable, which `cargo xtask soak` supplies.
+pub(crate) fn released_binary() -> String {
+    text("VAULT_RELEASED_BINARY").expect("set VAULT_RELEASED_BINARY to a released binary")
+}

@@ -16,8 +16,7 @@ use crate::vault::expect;
 const LOAD: Duration = Duration::from_secs(1);
 
 async fn start_released() -> Cluster {
-    let released =
-        test_env::text("VAULT_RELEASED_BINARY").expect("set VAULT_RELEASED_BINARY to a released binary");
+    let released = test_env::released_binary();
     assert!(
         std::fs::read(&released).unwrap() != std::fs::read(executable::path()).unwrap(),
         "{released} is the current binary"

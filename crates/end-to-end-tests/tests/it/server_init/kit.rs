@@ -15,11 +15,6 @@ use super::machine::{Machine, line_with, outcome};
 const CREDENTIALS: &str = "VAULT_TOKEN=canary-1\nCLOUDHSM_PIN=canary-2\nAWS_SECRET_ACCESS_KEY=canary-3\n\
                            HTTPS_PROXY=http://ada:canary-4@proxy.invalid\n";
 
-/// A later line takes precedence.
-fn append(machine: &Machine, lines: &str) {
-    machine.write("vault.env", &(fs::read_to_string(machine.file("vault.env")).unwrap() + lines));
-}
-
 fn read_kit(path: &Path) -> Bundle {
     Bundle::parse(&fs::read_to_string(path).unwrap()).unwrap()
 }
@@ -34,10 +29,10 @@ async fn moved_backups_outdate_the_kit_until_it_is_renewed() {
     let first = Machine::new();
     let printed = outcome(&mut first.init("--backup-to=./old"), 0, "");
     let moved = first.home.path().join("moved");
-    append(
-        &first,
-        &format!("VAULT_BACKUP_DIR={}\nVAULT_ALLOWED_IPS=127.0.0.1\n{CREDENTIALS}", moved.display()),
-    );
+    first.append_settings(&format!(
+        "VAULT_BACKUP_DIR={}\nVAULT_ALLOWED_IPS=127.0.0.1\n{CREDENTIALS}",
+        moved.display()
+    ));
     let server = first.start(&printed, "ca.crt").await;
     let ada = log_in(&printed, &server.accept("ada", &printed).await);
     let status = outcome(&mut ada.cli("status --check"), 1, "The recovery kit is outdated");
@@ -86,7 +81,7 @@ fn a_resumed_setup_puts_the_corrected_settings_in_the_kit() {
     let early = read_kit(&kit_of(&machine));
     fs::remove_dir(machine.file("data/vault.kit")).unwrap();
     outcome(&mut machine.init("--save-kit=other --dry-run"), 0, "hyperion-vault-kit.txt yourself");
-    append(&machine, "VAULT_BACKUP_KEEP=30\n");
+    machine.append_settings("VAULT_BACKUP_KEEP=30\n");
     outcome(&mut machine.init(""), 0, "discard any earlier copy");
     let kit = read_kit(&kit_of(&machine));
     assert_eq!(kit.settings["VAULT_BACKUP_KEEP"], "30");

@@ -50,6 +50,11 @@ impl Machine {
         fs::write(self.file(name), text).unwrap();
     }
 
+    /// A later line takes precedence.
+    pub(super) fn append_settings(&self, lines: &str) {
+        self.write("vault.env", &(fs::read_to_string(self.file("vault.env")).unwrap() + lines));
+    }
+
     fn command(&self, program: &str) -> Command {
         let mut command = Command::new(program);
         command.env_clear().env("PATH", "/usr/bin:/bin").env("AWS_EC2_METADATA_DISABLED", "true");

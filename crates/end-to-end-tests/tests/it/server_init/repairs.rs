@@ -11,10 +11,6 @@ use super::machine::{Machine, outcome};
 
 const REMAINS: &str = "this fault is there already";
 
-fn append(machine: &Machine, lines: &str) {
-    machine.write("vault.env", &(fs::read_to_string(machine.file("vault.env")).unwrap() + lines));
-}
-
 fn certificate(last_year: i32) -> String {
     let key = KeyPair::generate().unwrap();
     let mut fields = CertificateParams::new(["localhost".to_owned()]).unwrap();
@@ -40,11 +36,11 @@ async fn a_run_is_refused_only_for_what_it_makes_worse() {
     let nowhere = format!("AWS_ENDPOINT_URL_S3={}", refusing.url());
     outcome(&mut machine.change(&format!("--set={nowhere}")), 1, "cannot list the backup bucket");
 
-    append(&machine, &format!("{nowhere}\n"));
+    machine.append_settings(&format!("{nowhere}\n"));
     outcome(&mut machine.change("--dry-run"), 0, REMAINS);
     outcome(&mut machine.change("--set=AWS_REGION=eu-west-1 --dry-run"), 0, REMAINS);
     outcome(&mut machine.change("--backup-to=s3://bucket/other"), 1, "cannot list the backup bucket");
-    append(&machine, "VAULT_BACKUP_KEPP=1\n");
+    machine.append_settings("VAULT_BACKUP_KEPP=1\n");
     outcome(&mut machine.change(""), 1, "did you mean");
     let expired = certificate(2001);
     for name in ["tls.crt", "tls.key"] {
@@ -69,7 +65,7 @@ async fn a_run_is_refused_only_for_what_it_makes_worse() {
     let printed = outcome(&mut machine.change("--backup-to=local"), 0, "the change is not tried");
     assert!(!printed.contains("backup bucket"), "{printed}");
 
-    append(&machine, "VAULT_BACKUP_DIR=/dev/null/backups\n");
+    machine.append_settings("VAULT_BACKUP_DIR=/dev/null/backups\n");
     outcome(&mut machine.change("--allow=127.0.0.1"), 0, "The change is made");
 }
 
@@ -80,7 +76,7 @@ fn a_stopped_node_takes_a_change_without_a_trial_while_its_kms_is_down() {
     let kms = Receiver::start();
     kms.respond_with(503);
     let transit = "VAULT_KMS_MODE=transit\nVAULT_TRANSIT_KEY=transit/master\nVAULT_TRANSIT_TOKEN=token\n";
-    append(&machine, &format!("{transit}VAULT_TRANSIT_ADDR={}\n", kms.url()));
+    machine.append_settings(&format!("{transit}VAULT_TRANSIT_ADDR={}\n", kms.url()));
     for mut command in [machine.change(""), machine.init("--new-link")] {
         outcome(&mut command, 1, "could not work with these settings");
     }

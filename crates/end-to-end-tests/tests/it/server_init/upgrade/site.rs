@@ -12,7 +12,7 @@ use super::super::growth::{INHERITED, kit_of};
 use super::super::machine::{Machine, Server, outcome};
 use super::work::Step;
 use crate::jwt_issuer::JwtIssuer;
-use crate::test_env;
+use crate::test_env::released_binary;
 
 /// The policy that the manual gives the job that runs `status --check`.
 const MONITOR_POLICY: &str = r#"path "sys/problems" { capabilities = ["read"] }"#;
@@ -28,10 +28,6 @@ pub(super) struct Site {
     laptop: Machine,
     issuer: JwtIssuer,
     issuer_url: String,
-}
-
-fn released_binary() -> String {
-    test_env::text("VAULT_RELEASED_BINARY").expect("set VAULT_RELEASED_BINARY to a released binary")
 }
 
 impl Site {
