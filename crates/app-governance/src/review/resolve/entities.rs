@@ -154,6 +154,13 @@ impl AccessReview {
         let entity = collector.by_key(UniqueKey::Name(who))?;
         let entity = entity.filter(|entity| !people.iter().any(|person| person.id == Some(entity.id)));
         let entity = entity.map(|entity| collector.entity_subject(&entity)).transpose()?;
+        if people.is_empty()
+            && entity.is_none()
+            && machines.is_empty()
+            && let Some(exact) = collector.by_path_in_other_case(who)?
+        {
+            return Ok(Candidates { people: vec![exact], is_full_name: true, ..Candidates::default() });
+        }
         Ok(Candidates { people, entity, machines, is_full_name })
     }
 
@@ -204,6 +211,17 @@ impl Collector<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// Finds `jwt/sam` by `JWT/sam`, unless the paths of several auth methods fit.
+    fn by_path_in_other_case(&self, who: &str) -> Result<Option<Subject>, AppError> {
+        let full_names = Vec::from_iter(self.rights.mounts().keys().filter_map(|path| {
+            let (given, rest) = who.split_at_checked(path.as_str().len())?;
+            (given.eq_ignore_ascii_case(path.as_str()) && rest.starts_with('/'))
+                .then(|| format!("{path}{rest}"))
+        }));
+        let [full_name] = full_names.as_slice() else { return Ok(None) };
+        self.by_full_name(full_name)
     }
 
     fn by_alias_name(&self, mount: &AuthMount, name: &str) -> Result<Option<Identity>, AppError> {

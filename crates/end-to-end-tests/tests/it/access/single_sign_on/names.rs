@@ -170,6 +170,7 @@ async fn never_a_machine(provider: &Provider<'_>) {
         provider.cli(&format!("project edit shop --yes {option} oidc/sam"), 0, "owner oidc/sam");
     }
     provider.cli("group edit admins --add-member jwt/sam", 0, "added jwt/sam");
+    provider.cli("group edit admins --add-member JWT/sam", 0, "already a member: jwt/sam");
     assert!(provider.is_admin(&job).await);
 }
 
