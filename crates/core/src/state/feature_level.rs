@@ -7,7 +7,10 @@
 pub const FIRST_FEATURE_LEVEL: u32 = 1;
 
 /// The highest level that this build can decode and apply.
-pub const FEATURE_LEVEL: u32 = 18;
+pub const FEATURE_LEVEL: u32 = 19;
+
+/// The first level of release 0.9.0.
+pub const SAFE_DEFAULTS_SINCE: u32 = 19;
 
 /// The first level at which aliases and user mappings are tied to directory accounts, aliases record all groups of a
 /// login, and MFA enforcements can name group mappings.
