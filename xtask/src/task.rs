@@ -7,7 +7,6 @@ mod executable;
 mod lint;
 pub(crate) mod needs;
 mod one_build;
-mod previous;
 mod python;
 mod release_build;
 mod selection;

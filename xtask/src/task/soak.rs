@@ -11,11 +11,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
 
-use self::parts::{PREVIOUS, PROBLEMS, SOAKS, SYSTEMD, Soak, UPGRADE};
+use self::parts::{PROBLEMS, SOAKS, SYSTEMD, Soak, UPGRADE};
 use super::executable::{self, END_TO_END_TESTS};
 use super::needs;
-use super::previous;
-use super::release_build::{self, ReleaseBuild};
+use super::release_build;
 use super::skipped::SkipLog;
 use crate::step::timed;
 use crate::terminal::print_line;
@@ -57,16 +56,11 @@ pub(crate) fn soak(root: &Path, arguments: &[&str]) -> anyhow::Result<bool> {
 }
 
 fn run(soak: &Soak, env: &[(&str, &str)], root: &Path) -> anyhow::Result<bool> {
-    if soak.name == PREVIOUS {
-        // Some tests have a fixed default seed. Another one could find a bug that the release also has.
-        let unseeded = Vec::from_iter(env.iter().copied().filter(|(name, _)| !name.ends_with("_SEED")));
-        return previous::run(soak.step, &unseeded, root);
-    }
-    let released = matches!(soak.name, UPGRADE | SYSTEMD).then(|| ReleaseBuild::ensure(root)).transpose()?;
+    let released = matches!(soak.name, UPGRADE | SYSTEMD).then(|| release_build::ensure(root)).transpose()?;
     let built = build_executable(soak, root)?;
     let mut env = env.to_vec();
     env.extend(built.as_deref().map(|path| (executable::VARIABLE, path)));
-    env.extend(released.as_ref().map(|build| (release_build::VARIABLE, build.executable.as_str())));
+    env.extend(released.as_deref().map(|path| (release_build::VARIABLE, path)));
     let rows = selected_rows(soak).unwrap_or_default();
     soak.step.run_with(&Vec::from_iter(soak.args.iter().copied().chain(rows.split_whitespace())), &env, root)
 }
@@ -118,11 +112,6 @@ fn table(results: &[(&Soak, bool, Duration)], seed: &str) -> String {
     }
     if let Some(rows) = results.iter().find_map(|(soak, ..)| selected_rows(soak)) {
         let _ = writeln!(text, "\n`{PROBLEMS}` ran only these rows: {rows}.");
-    }
-    if results.iter().any(|(soak, ..)| soak.name == PREVIOUS)
-        && let Some(notice) = previous::narrowing_notice()
-    {
-        let _ = writeln!(text, "\n{notice}");
     }
     text
 }

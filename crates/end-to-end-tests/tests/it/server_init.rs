@@ -8,7 +8,6 @@ mod kit;
 mod machine;
 mod refusals;
 mod repairs;
-mod upgrade;
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};

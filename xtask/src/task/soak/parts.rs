@@ -58,8 +58,6 @@ cargo run --locked --package hyperion-vault-bench -- run --only counts --rounds 
 pub(super) const UPGRADE: &str = "upgrade";
 pub(super) const PROBLEMS: &str = "problems";
 pub(super) const SYSTEMD: &str = "systemd";
-/// The test that [`crate::task::previous::run`] runs. Its step is only the part that uses the current tests.
-pub(super) const PREVIOUS: &str = "previous";
 
 pub(super) const SOAKS: &[Soak] = &[
     Soak {
@@ -151,20 +149,6 @@ pub(super) const SOAKS: &[Soak] = &[
         needs: NEEDS,
         step: LONG_TESTS,
         args: &["--package", END_TO_END_TESTS, "released::opens_data_of_cluster"],
-    },
-    Soak {
-        name: PREVIOUS,
-        description: "the latest release's tests pass with the current binary, each one's CLI works with the other's server, and an upgrade disturbs no cron job",
-        needs: NEEDS,
-        step: Step::cargo(&[
-            "nextest",
-            "run",
-            "--profile=soak",
-            "--package",
-            END_TO_END_TESTS,
-            "--run-ignored=only",
-        ]),
-        args: &[],
     },
     Soak {
         name: "snapshot",

@@ -24,21 +24,11 @@ pub(super) struct Machine {
     pub(super) home: TempDir,
     pub(super) port: u16,
     pub(super) node_port: u16,
-    /// The executable that its commands run.
-    pub(super) program: String,
-    /// Additional variables of its commands and its server.
-    pub(super) environment: Vec<(&'static str, String)>,
 }
 
 impl Machine {
     pub(super) fn new() -> Machine {
-        Machine {
-            home: TempDir::new().unwrap(),
-            port: free_port(),
-            node_port: free_port(),
-            program: executable::path().to_owned(),
-            environment: Vec::new(),
-        }
+        Machine { home: TempDir::new().unwrap(), port: free_port(), node_port: free_port() }
     }
 
     pub(super) fn file(&self, name: &str) -> PathBuf {
@@ -59,12 +49,11 @@ impl Machine {
         let mut command = Command::new(program);
         command.env_clear().env("PATH", "/usr/bin:/bin").env("AWS_EC2_METADATA_DISABLED", "true");
         command.env("HOME", self.home.path()).current_dir(&self.home).stdin(Stdio::null());
-        command.envs(self.environment.iter().cloned());
         command
     }
 
     pub(super) fn cli(&self, line: &str) -> Command {
-        let mut command = self.command(&self.program);
+        let mut command = self.command(executable::path());
         command.args(line.split_whitespace());
         command
     }
