@@ -3,8 +3,8 @@
 //! A backup streams from a consistent view, so it does not block writes. A restore verifies the entire upload, stages
 //! it in the inactive storage slot, and then switches slots.
 //!
-//! A *full* restore replaces all data, and a *prefix* restore replaces only the secrets under a prefix. In these
-//! modules, *live* means the cluster's current state, as opposed to the state in the backup.
+//! A *full* restore replaces all data. A *partial* one sets back the secrets of one folder or mount, or one secret, and
+//! keeps what it replaces. In these modules, *live* means the cluster's current state, as opposed to the state in the backup.
 
 mod access_record;
 mod branch_keys;
@@ -25,6 +25,7 @@ mod mount_retention;
 mod needed_keys;
 mod offline;
 mod outcomes;
+mod partial;
 mod plan;
 mod readable;
 mod recover;
@@ -44,6 +45,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use futures::Stream;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::keys::envelope::Envelopes;
 use hyperion_vault_app::keys::recovery::{Coverage, RecoveryKeys};
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::grants::GrantVerifier;
@@ -56,7 +58,7 @@ use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::BeginRestore;
 use hyperion_vault_core::state::table::meta;
-use hyperion_vault_core::state::table::restore::{RestoreId, selects};
+use hyperion_vault_core::state::table::restore::RestoreId;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::Engine;
 use hyperion_vault_kms::KeyProvider;
@@ -72,7 +74,7 @@ pub use offline::{OfflineError, back_up_offline};
 pub use outcomes::DownloadRecorder;
 pub use plan::{Difference, Kind, Names, PLAN_NAMES_MAX, Plan};
 pub use recover::{RecoverError, RecoveryReport, Unrecoverable, recover, verify_recoverable};
-pub use restore::{PAUSE_WARNING, Preview, SHARED_TARGET_WARNING};
+pub use restore::{PAUSE_WARNING, Preview};
 pub use rotations::RotationSummary;
 pub(crate) use schedule::OwnBackups;
 pub use schedule::Schedule;
@@ -105,7 +107,9 @@ pub struct Backups {
     access_record: OnceLock<Arc<AccessRecord>>,
     /// The time of a backup that a client has received, until [`DownloadRecorder`] has replicated it.
     unrecorded_download: watch::Sender<Option<Timestamp>>,
-    /// How long a disabled mount can be recovered.
+    /// Encrypts the versions that a partial restore adds.
+    envelopes: Arc<Envelopes>,
+    /// How long a deleted secret or disabled mount can be recovered.
     retention: Seconds,
     /// The destinations of scheduled backups.
     stores: Vec<Arc<dyn BackupStore>>,
@@ -115,11 +119,11 @@ pub struct Backups {
 /// The scope and options of a restore.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RestoreRequest {
-    /// Restores only secrets whose stored names have this prefix, which includes their mount. `None` restores everything.
+    /// The folder or secret to restore, as a stored name, which includes its mount. `None` restores everything.
     prefix: Option<String>,
     /// Whether `prefix` is the whole name of the only secret to restore.
     is_exact: bool,
-    /// Reinstates tokens that were revoked after the backup.
+    /// Reinstates the tokens, passwords and people that were revoked, replaced or removed after the backup.
     revive_tokens: bool,
     overrides: RestoreOverrides,
 }
@@ -192,8 +196,15 @@ impl RestoreRequest {
         self.covers_name(&secret.name)
     }
 
+    /// A prefix matches whole segments: `shop/db` selects that secret and the folder `shop/db/`. A deleted secret counts
+    /// under its former name.
     fn covers_name(&self, name: &SecretName) -> bool {
-        self.prefix.as_ref().is_none_or(|prefix| selects(prefix, self.is_exact, name))
+        let Some(prefix) = &self.prefix else { return true };
+        let Some(rest) = name.as_qualified().strip_prefix(prefix).filter(|_| !name.is_engine_key()) else {
+            return false;
+        };
+        let is_folder = prefix.ends_with('/') || MountId::split_name(prefix).1.is_empty();
+        rest.is_empty() || (!self.is_exact && (is_folder || rest.starts_with('/')))
     }
 
     fn begin_command(&self, id: RestoreId) -> Command {
@@ -201,7 +212,7 @@ impl RestoreRequest {
             id,
             prefix: self.prefix.clone(),
             revive_tokens: self.revive_tokens,
-            is_exact: self.is_exact.then_some(true),
+            is_exact: None,
         })
     }
 }
@@ -216,6 +227,10 @@ impl Backups {
     #[must_use]
     pub fn new(dependencies: BackupDependencies) -> Backups {
         Backups {
+            envelopes: Arc::new(Envelopes::new(
+                Arc::clone(&dependencies.keys),
+                Arc::clone(&dependencies.entropy),
+            )),
             dependencies,
             taking: Arc::new(Semaphore::new(BACKUPS_MAX)),
             restoring: Mutex::new(()),
@@ -227,7 +242,13 @@ impl Backups {
         }
     }
 
-    /// Sets how long a disabled mount from a backup stays recoverable after the restore.
+    /// Has a partial restore encrypt as other writes do, with recovery copies and branch keys.
+    #[must_use]
+    pub fn with_envelopes(self, envelopes: Arc<Envelopes>) -> Backups {
+        Backups { envelopes, ..self }
+    }
+
+    /// Sets how long the secrets that a restore deletes, and the disabled mounts in a backup, stay recoverable.
     #[must_use]
     pub fn with_deleted_retention(self, retention: Seconds) -> Backups {
         Backups { retention, ..self }

@@ -1,6 +1,5 @@
 //! `hyperion-vault restore`: restores a cluster from a backup.
 
-mod neighbors;
 mod scheduled;
 
 use std::io::{self, Write};
@@ -10,7 +9,6 @@ use anyhow::{Context, bail};
 use clap::Args;
 use futures::TryStreamExt;
 use futures::future::LocalBoxFuture;
-use hyperion_vault_admin::Admin;
 use hyperion_vault_api::backup::{
     AffectedKind, Difference, Names, RestoreEffects, RestorePlan, RestoredRotations,
 };
@@ -36,11 +34,14 @@ const NO_CHANGE: &str = "nothing would change, because the backup matches the cu
 const NO_SECRET_RESTORE: &str = "this server is too old to restore a single secret, so nothing was changed; upgrade it, or \
     see with --prefix and --dry-run which other secrets a prefix would replace";
 
+const HOW_TO_UNDO: &str = "to undo this, roll back to a version in `secret history`, or undelete a secret in `secret list --deleted`";
+
 /// Replace the cluster's data with a backup.
 ///
-/// The backup is fully verified and then applied atomically. Changes made since the backup are lost. Cluster
-/// membership, the cluster ID and your own token are kept. Revoked tokens stay revoked, and tokens from logins are
-/// invalidated, which revokes their leases.
+/// The backup is fully verified and then applied atomically. A full restore loses the changes made since the backup. It keeps
+/// the cluster's members and ID, and your own token. Revoked tokens stay revoked, people who were disabled or deleted stay out,
+/// and users keep their current passwords. Tokens from logins are invalidated, which revokes their leases.
+/// With --prefix, --secret or --mount, replaced values stay in the history, and removed secrets can be undeleted.
 /// Shows a preview and asks for confirmation unless --yes is given. Requires an admin token.
 #[derive(Args)]
 #[command(after_help = "Examples:
@@ -60,13 +61,14 @@ pub struct RestoreArgs {
     /// List the scheduled backups, including those of other clusters, and restore nothing
     #[arg(long, conflicts_with_all = ["file", "scheduled", "prefix", "secret", "dry_run", "yes"])]
     list: bool,
-    /// Restore only secrets with this prefix, such as shop/ or /payroll/; leave roles and tokens unchanged
+    /// Restore only this folder, such as shop/ or /payroll/, and without the slash also the secret of that name; leave roles and tokens unchanged
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<String>,
     /// Restore only the secret with exactly this name or full path
     #[arg(long, value_name = "NAME", conflicts_with_all = ["prefix", "revive_tokens"])]
     secret: Option<String>,
-    /// Reactivate tokens that were revoked after the backup, and roll back second factors and imported CRLs
+    /// Reactivate the tokens and people that were revoked, disabled or deleted after the backup, and roll back passwords, second
+    /// factors and imported CRLs
     #[arg(long)]
     revive_tokens: bool,
     /// Restore values even if their master key is unavailable
@@ -107,21 +109,23 @@ pub fn run(args: &RestoreArgs) -> anyhow::Result<()> {
         let prefix = prefix.map(|_| at.name().to_owned());
         let options = RestoreOptions { prefix, revive_tokens, unreadable, other_cluster };
         let request = Request { source, secret: args.secret.as_ref().map(|_| at.name().to_owned()), options };
-        preview(args, &request, &client).await?;
+        let is_partial = selected.is_some() || client.mount() != BUILT_IN_MOUNT;
+        preview(args, &request, is_partial, &client).await?;
         if args.dry_run {
             return Ok(());
         }
         if !args.yes {
-            let scope =
-                args.prefix.as_ref().map(|prefix| format!(" to secrets whose names begin with {prefix:?}"));
-            let scope = scope.or(args.secret.as_ref().map(|name| format!(" to the secret {name:?}")));
-            let warning = format!("Changes made{} since the backup will be lost.", scope.unwrap_or_default());
-            confirm(args.yes, &warning, CONFIRMATION_WORD)?;
+            let warning = if is_partial {
+                "The secrets listed above will be set back to the backup."
+            } else {
+                "Changes made since the backup will be lost."
+            };
+            confirm(args.yes, warning, CONFIRMATION_WORD)?;
         }
         let key_ids = request.restore(&client).await?;
         ignore_broken_pipe(print_restored(&request.source, args.secret.as_deref(), &key_ids))?;
-        if selected.is_none() {
-            warn_if_paused(client).await;
+        if is_partial {
+            ignore_broken_pipe(writeln!(io::stdout(), "{HOW_TO_UNDO}"))?;
         }
         Ok(())
     })
@@ -138,33 +142,28 @@ pub fn into_empty_vault<'a>(client: &'a Client, file: &'a Path) -> LocalBoxFutur
 }
 
 /// Shows the preview unless `--yes` skips it, and points out a backup that was taken too late to repair anything.
-async fn preview(args: &RestoreArgs, request: &Request, client: &Client) -> anyhow::Result<()> {
-    let is_partial = args.prefix.is_some() || args.secret.is_some() || client.mount() != BUILT_IN_MOUNT;
-    let open_prefix = request.options.prefix.as_deref().filter(|prefix| !prefix.ends_with('/'));
+async fn preview(
+    args: &RestoreArgs,
+    request: &Request,
+    is_partial: bool,
+    client: &Client,
+) -> anyhow::Result<()> {
     let latest = match &request.source {
         Source::File(_) => None,
         Source::Scheduled(chosen) => chosen.latest.as_ref(),
     };
-    if !is_partial {
-        warn_about_disabled_people(client).await;
-    }
     let effects = if !args.yes || args.dry_run {
         let effects = request.effects(client).await?;
         ignore_broken_pipe(print_effects(&effects))?;
         Some(effects)
     } else if is_partial && args.scheduled.is_some() {
         Some(request.effects(client).await?)
-    } else if latest.is_some_and(|latest| latest.own) || open_prefix.is_some() {
+    } else if latest.is_some_and(|latest| latest.own) {
         // A whole backup can be too large to preview. The restore itself reports any other error.
         request.effects(client).await.ok()
     } else {
         None
     };
-    if let Some((prefix, effects)) = open_prefix.zip(effects.as_ref())
-        && let Some(warning) = neighbors::warning(prefix, client.mount(), &affected_kinds(effects))
-    {
-        report_error(&printable(&warning));
-    }
     if !effects.as_ref().is_some_and(changes_nothing) {
         return Ok(());
     }
@@ -180,29 +179,6 @@ fn changes_nothing(effects: &RestoreEffects) -> bool {
         let Difference { added, changed, removed } = &kind.difference;
         [added, changed, removed].iter().all(|names| names.count == 0)
     })
-}
-
-/// An older server has no leases, and the restore has succeeded even if their status is unavailable.
-async fn warn_if_paused(client: Client) {
-    let status = Admin::new(client, |_| {}).lease_status().await;
-    if status.is_ok_and(|status| status.get("paused").is_some_and(|paused| paused == true)) {
-        report_error(
-            "warning: notifications, database access, lease revocation and the engines' scheduled rotation are paused; once the cluster that made the \
-             backup is shut down, run `hyperion-vault lease resume`",
-        );
-    }
-}
-
-/// An older server has no such list, and the restore itself reports any other error.
-async fn warn_about_disabled_people(client: &Client) {
-    let Ok(people) = client.people().await else { return };
-    let disabled = people.list.subjects.iter().filter(|person| person.disabled);
-    let names: Vec<_> =
-        disabled.map(|person| people.known_as.get(&person.name).unwrap_or(&person.name).as_str()).collect();
-    if !names.is_empty() {
-        let warning = "warning: the restore enables these people if they were disabled after the backup; offboard them again";
-        report_error(&printable(&format!("{warning}: {}", names.join(", "))));
-    }
 }
 
 /// Where the backup comes from.

@@ -11,14 +11,15 @@ use crate::limits::{
 };
 use crate::name::{Author, SecretName};
 use crate::rotation::expired;
-use crate::secret::{SealedVersion, Secret, SecretKind, Version, VersionNumber};
+use crate::secret::{SealedVersion, Secret, SecretFormat, SecretKind, Version, VersionNumber};
+use crate::state::SAFE_DEFAULTS_SINCE;
 use crate::time::{Seconds, Timestamp};
 
 /// The author of scheduled rotations. No token can appear under this name.
 const SCHEDULER: &str = "system:rotation";
 
-/// How long a new environment keeps a replaced version.
-const ENVIRONMENT_RETENTION: Seconds = Seconds::new(90 * 86_400);
+/// How long a map keeps a replaced version. Its keys share one history, so edits of some displace the values of others.
+const MAP_RETENTION: Seconds = Seconds::new(90 * 86_400);
 
 /// An invalid history setting. Messages never include the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -185,10 +186,10 @@ pub struct HistorySettings {
 impl HistorySettings {
     pub const KEEP_FOR_SINCE: u32 = 16;
 
-    /// The settings of a new environment, whose variables all share one history.
+    /// The settings of a new environment, which keeps history by age even in a mount with a lower limit.
     #[must_use]
     pub fn for_environment() -> HistorySettings {
-        HistorySettings { keep_for: Some(ENVIRONMENT_RETENTION), ..HistorySettings::default() }
+        HistorySettings { keep_for: Some(MAP_RETENTION), ..HistorySettings::default() }
     }
 
     /// Returns the lifetime of a new version: the shorter of the secret's and the mount's `delete_after`.
@@ -310,7 +311,8 @@ impl VersionMetadata {
     }
 
     /// Derives metadata from the version row, for secrets with no stored history.
-    pub(crate) fn from_version(number: VersionNumber, version: &Version) -> VersionMetadata {
+    #[must_use]
+    pub fn from_version(number: VersionNumber, version: &Version) -> VersionMetadata {
         VersionMetadata {
             expires_at: version.expires_at,
             ..VersionMetadata::new(number, &version.sealed, None, None, version.created_at)
@@ -375,11 +377,15 @@ impl History {
         self.settings.versions_max.max(mount_setting).unwrap_or(VersionsMax::default_for(kind))
     }
 
-    /// Returns the effective retention by age. A limit on the secret turns it off, and so does a mount without history.
+    /// Returns the effective retention by age at a feature level. A limit on the secret turns it off, and so does a mount
+    /// without history.
     #[must_use]
-    pub fn keep_for(&self, mount: &SecretsMount) -> Option<Seconds> {
+    pub fn keep_for(&self, format: SecretFormat, mount: &SecretsMount, level: u32) -> Option<Seconds> {
+        let is_default =
+            format == SecretFormat::Map && mount.versions_max.is_none() && level >= SAFE_DEFAULTS_SINCE;
         self.settings
             .keep_for
+            .or(is_default.then_some(MAP_RETENTION))
             .filter(|_| self.settings.versions_max.is_none() && !self.forbids_past_versions(mount))
     }
 
@@ -401,6 +407,7 @@ impl History {
         secret: &Secret,
         mount: &SecretsMount,
         keeps_supplied: bool,
+        level: u32,
         now: Timestamp,
     ) -> Vec<VersionNumber> {
         let past = self.versions.iter().filter(|version| version.is_past(secret, now));
@@ -410,7 +417,7 @@ impl History {
         let kept = supplied.len().min(limit(SecretKind::Manual).max(1));
         let room = usize::from(PAST_VERSIONS_MAX) - kept;
         supplied.truncate(supplied.len() - kept);
-        let recent = self.keep_for(mount).map_or(0, |period| {
+        let recent = self.keep_for(secret.format, mount, level).map_or(0, |period| {
             others.iter().filter(|version| version.expires_at.is_some_and(|at| now < at.plus(period))).count()
         });
         others.truncate(others.len().saturating_sub(limit(secret.kind).max(recent).min(room)));
@@ -418,7 +425,8 @@ impl History {
     }
 
     /// Returns the time at which the current version becomes unreadable, if any.
-    pub(crate) fn unreadable_from(&self, current: VersionNumber) -> Option<Timestamp> {
+    #[must_use]
+    pub fn unreadable_from(&self, current: VersionNumber) -> Option<Timestamp> {
         match self.version(current) {
             Some(version) if !version.is_destroyed => version.deleted_at,
             _ => Some(Timestamp::EPOCH),

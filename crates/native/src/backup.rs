@@ -12,8 +12,7 @@ use hyperion_vault_api::backup::{
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_operations::backup::{
-    self, Backups, Kind, PAUSE_WARNING, Plan, Preview, RestoreOverrides, RestoreRequest,
-    SHARED_TARGET_WARNING, StoredBackup,
+    self, Backups, Kind, PAUSE_WARNING, Plan, Preview, RestoreOverrides, RestoreRequest, StoredBackup,
 };
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_pipeline::query::parse_flag;
@@ -137,8 +136,8 @@ fn restore_response(required_keys: Vec<backup::RequiredKmsKey>) -> Response {
 fn restore_effects(preview: Preview) -> RestoreEffects {
     let Preview { changes, rotations, is_own, pauses_engines } = preview;
     let mut warnings = Vec::new();
-    if rotations.with_target > 0 && !pauses_engines {
-        warnings.push(if is_own { STALE_PASSWORDS_WARNING } else { SHARED_TARGET_WARNING }.to_owned());
+    if rotations.with_target > 0 && is_own {
+        warnings.push(STALE_PASSWORDS_WARNING.to_owned());
     }
     warnings.extend(pauses_engines.then(|| PAUSE_WARNING.to_owned()));
     let rotations = RestoredRotations {

@@ -6,7 +6,6 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::grants::{KeySet, unwrap_integrity_key};
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::{PREFIX_RESTORE_BYTES_MAX, PREFIX_RESTORE_SECRETS_MAX};
-use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::project::PROJECTS_MAX;
 use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
@@ -19,7 +18,9 @@ use super::engines::enables_external_work;
 use super::environments::{BackedUpEnvironments, project_row};
 use super::format::{FormatError, Verified, authenticated, read_all};
 use super::mount_retention::MountRetention;
+use super::partial::as_secret;
 use super::readable::Readability;
+use super::restore::is_restored;
 use super::rotations::RotationSummary;
 use super::{Backups, RestoreRequest, SpooledBackup};
 
@@ -30,11 +31,13 @@ pub(super) struct CheckedBackup {
     /// The key that signed the backup and its grants.
     pub(super) keys: KeySet,
     pub(super) rotations: RotationSummary,
-    /// Whether the selected records include leases, engine rotations or mounts that act on external systems.
+    /// Whether the selected records include rotation targets, leases, engine rotations or mounts that act on external systems.
     pub(super) has_external_work: bool,
     pub(super) readability: Readability,
     pub(super) retention: MountRetention,
     pub(super) environments: BackedUpEnvironments,
+    /// The secrets that a partial restore selects, each followed by its history and versions.
+    pub(super) selected: Vec<ContentRecord>,
 }
 
 /// A master key required to decrypt values in a backup.
@@ -58,8 +61,7 @@ pub(super) async fn check(
 ) -> Result<CheckedBackup, AppError> {
     let selection = request.clone();
     let is_partial = request.prefix.is_some();
-    let engines = backups.dependencies.engines.iter().filter(|engine| engine.changes_outside());
-    let account_engines: Vec<_> = engines.map(|engine| engine.kind()).collect();
+    let account_engines = backups.account_engines();
     let read = tokio::task::spawn_blocking(move || {
         let scanned = file
             .reader()
@@ -68,9 +70,9 @@ pub(super) async fn check(
         (file, scanned)
     });
     let (file, scanned) = read.await.map_err(AppError::internal)?;
-    let ScannedBackup { verified, covered, rotations, has_external_work, names, projects } =
+    let ScannedBackup { verified, covered, rotations, has_external_work, selected, projects } =
         scanned.map_err(refused)?;
-    // If the backup has this secret only as a deleted one, the restore would erase the live secret.
+    // If the backup has this secret only as a deleted one, the restore would delete the live secret.
     if request.is_exact && !covered.has_visible {
         return Err(AppError::Invalid(
             "the backup has no secret with this name in this mount; check the name, or choose an earlier backup".to_owned(),
@@ -88,6 +90,7 @@ pub(super) async fn check(
     })?;
     let readability = backups.test_keys(&file, &verified.header, request).await?;
     let retention = MountRetention { taken_at: verified.header.time, now, period: backups.retention };
+    let names = selected.iter().filter_map(as_secret).map(|secret| secret.name.visible()).collect();
     let environments =
         BackedUpEnvironments::open(request.clone(), names, projects, &keys, verified.header.time);
     Ok(CheckedBackup {
@@ -99,6 +102,7 @@ pub(super) async fn check(
         readability,
         retention,
         environments,
+        selected,
     })
 }
 
@@ -142,8 +146,8 @@ struct ScannedBackup {
     covered: RestoreSize,
     rotations: RotationSummary,
     has_external_work: bool,
-    /// For a prefix restore, the selected secrets and the rows of all projects.
-    names: Vec<SecretName>,
+    /// For a partial restore, the selected records and the rows of all projects.
+    selected: Vec<ContentRecord>,
     projects: Vec<StoredSetting>,
 }
 
@@ -166,31 +170,34 @@ fn scan(
     let mut covered = RestoreSize::default();
     let mut rotations = RotationSummary::default();
     let mut has_external_work = false;
-    let mut names = Vec::new();
+    let mut selected = Vec::new();
     let mut projects = Vec::new();
     let is_partial = request.prefix.is_some();
     let verified = read_all(input, |_, record| {
         if is_partial && projects.len() < PROJECTS_MAX {
             projects.extend(project_row(&record));
         }
-        has_external_work |= request.prefix.is_none() && enables_external_work(&record, account_engines);
-        match record {
-            ContentRecord::Secret(secret) if request.covers(&secret) => {
+        if !is_restored(&record, request) {
+            return Ok(());
+        }
+        has_external_work |= enables_external_work(&record, account_engines);
+        match &record {
+            ContentRecord::Secret(secret) => {
                 covered.secrets += 1;
                 covered.has_visible |= secret.hidden.is_none();
-                rotations.observe(&secret, now);
-                if is_partial && names.len() < PREFIX_RESTORE_SECRETS_MAX {
-                    names.push(secret.name.visible());
-                }
+                rotations.observe(secret, now);
             }
-            ContentRecord::Version(stored) if request.covers_name(&stored.name) => {
+            ContentRecord::Version(stored) => {
                 covered.bytes = covered.bytes.saturating_add(stored.version.sealed.ciphertext.len());
             }
             _ => {}
         }
+        if is_partial && check_prefix(&covered).is_ok() {
+            selected.push(record);
+        }
         Ok::<(), FormatError>(())
     })?;
-    Ok(ScannedBackup { verified, covered, rotations, has_external_work, names, projects })
+    Ok(ScannedBackup { verified, covered, rotations, has_external_work, selected, projects })
 }
 
 /// Rejects a prefix that matches nothing, because a typo would delete secrets. Also limits the size, because a single
@@ -199,7 +206,7 @@ fn check_prefix(covered: &RestoreSize) -> Result<(), AppError> {
     let hint = "use a longer prefix to restore in smaller batches";
     if covered.secrets == 0 {
         return Err(AppError::Invalid(
-            "the backup has no secret under this prefix or in this mount".to_owned(),
+            "the backup has no secret under this prefix or in this mount; a prefix matches only whole path segments".to_owned(),
         ));
     }
     if covered.secrets > PREFIX_RESTORE_SECRETS_MAX {

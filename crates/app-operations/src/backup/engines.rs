@@ -1,15 +1,21 @@
-//! Handles the records in a full restore that concern secrets engines and outside systems: mounts whose paths conflict,
+//! Handles the records in a restore that concern secrets engines and outside systems: mounts whose paths conflict,
 //! audit devices, destinations of notifications, and records that would make this cluster act on an outside system.
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::grants::GrantVerifier;
+use hyperion_vault_app::state::scan::{Scan, scan_table};
 use hyperion_vault_core::audit_device::AuditDevice;
 use hyperion_vault_core::auth::{ClusterSetting, KvMount, SettingKind};
+use hyperion_vault_core::engine_row::EngineRow;
+use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::command::displaced_mounts;
 use hyperion_vault_core::state::content::ContentRecord;
-use hyperion_vault_core::state::table::cluster_settings;
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
+use hyperion_vault_core::state::table::secrets;
 use hyperion_vault_core::state::{AccessRecord, Rows};
 use hyperion_vault_core::time::Timestamp;
+
+use super::RestoreRequest;
 
 /// The most audit devices that a restore keeps. It exceeds the number that can be enabled, because each restore of
 /// another cluster's backup can add devices.
@@ -81,7 +87,7 @@ pub(super) fn is_access_event(record: &AccessRecord) -> bool {
 }
 
 /// Whether restoring the record would let this cluster act on an external system. `account_engines` are the kinds of
-/// engines that can do so on request, even if nothing is scheduled.
+/// engines that can do so on request, even if nothing is scheduled. A deleted secret counts, because it can be undeleted.
 pub(super) fn enables_external_work(record: &ContentRecord, account_engines: &[&str]) -> bool {
     if let ContentRecord::Access(access) = record
         && let AccessRecord::ClusterSetting(stored) = &**access
@@ -93,6 +99,31 @@ pub(super) fn enables_external_work(record: &ContentRecord, account_engines: &[&
             other => other.kind() == SettingKind::Destination,
         };
     }
-    matches!(record, ContentRecord::Secret(secret) if secret.target.is_some() && secret.hidden.is_none())
+    matches!(record, ContentRecord::Secret(secret) if secret.target.is_some())
         || matches!(record, ContentRecord::EngineRow(row) if row.public.is_external && row.due_at().is_some())
+}
+
+/// Whether a pause would stop something that this cluster does outside the scope of a partial restore.
+pub(super) fn has_other_external_work(
+    live: &dyn Rows,
+    request: &RestoreRequest,
+    account_engines: &[&str],
+) -> Result<bool, AppError> {
+    let settings = scan_table::<StoredSetting>(live).map(|stored| {
+        stored.map(|stored| ContentRecord::Access(Box::new(AccessRecord::ClusterSetting(stored))))
+    });
+    let rows = scan_table::<EngineRow>(live)
+        .small_pages()
+        .map(|row| row.map(Box::new).map(ContentRecord::EngineRow));
+    let secrets = Scan::new(|last: Option<&Secret>, limit| {
+        secrets::page_all(live, "", last.map(|last| &last.name), limit)
+    })
+    .filter(|secret| !secret.as_ref().is_ok_and(|secret| secret.hidden.is_some() || request.covers(secret)))
+    .map(|secret| secret.map(Box::new).map(ContentRecord::Secret));
+    for record in settings.chain(rows).chain(secrets) {
+        if enables_external_work(&record?, account_engines) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

@@ -1,8 +1,9 @@
-//! Finds the people whom a restore lets log in again, because they were disabled or deleted after the backup. The
-//! preview and the restore name them, so that an admin can offboard them again.
+//! Names the people who were disabled or deleted after the backup. A restore keeps them out, unless it revives tokens or the
+//! backup is another cluster's. In those cases an admin must offboard them again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hyperion_vault_app::access::logins::mfa::KeptOut;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::replica::request;
@@ -15,6 +16,23 @@ use hyperion_vault_core::state::table::identities::{self, UniqueKey};
 
 /// A notice is sent as a percent-encoded header of at most 1,000 bytes.
 const NOTICE_NAMES_BYTES_MAX: usize = 800;
+
+/// Tells the caller of a preview or restore who stays out.
+pub(super) fn announce_kept_out(kept: &KeptOut) {
+    if !kept.disabled.is_empty() {
+        let names = shortened(&kept.disabled);
+        request::notify(format!(
+            "these people were disabled or offboarded after the backup, and stay so: {names}"
+        ));
+    }
+    if !kept.deleted.is_empty() {
+        request::notify(format!(
+            "these users were deleted after the backup, and return without a password until you run \
+             `hyperion-vault user reset-password`: {}",
+            shortened(&kept.deleted)
+        ));
+    }
+}
 
 /// Returns the `METHOD/NAME` of each user who does not exist before the restore, and can log in afterwards.
 pub(super) fn undeleted_users(before: &dyn Rows, after: &dyn Rows) -> Result<Vec<String>, AppError> {
@@ -60,6 +78,14 @@ pub(super) async fn warn_about_readmitted(before: View, after: View, is_own: boo
 }
 
 fn notice(lines: &BTreeSet<String>) -> String {
+    format!(
+        "these had been disabled or deleted and can now log in, so offboard them again: {}",
+        shortened(lines)
+    )
+}
+
+/// Joins as many lines as fit in a notice, and logs the others.
+fn shortened(lines: &BTreeSet<String>) -> String {
     let mut bytes = 0;
     let fits = |line: &&str| {
         let escaped = line.bytes().filter(|byte| !byte.is_ascii() || *byte == b'%').count();
@@ -71,10 +97,10 @@ fn notice(lines: &BTreeSet<String>) -> String {
         0 => String::new(),
         count => format!(", and {count} more in the server's log"),
     };
-    format!(
-        "these had been disabled or deleted and can now log in, so offboard them again: {}{rest}",
-        shown.join(", ")
-    )
+    for logins in lines.iter().skip(shown.len()) {
+        tracing::info!(logins, "a name did not fit in the notice of a restore");
+    }
+    format!("{}{rest}", shown.join(", "))
 }
 
 /// Looks up logins in one state, either the one before the restore or the one after it.
@@ -158,8 +184,12 @@ impl<'a> Logins<'a> {
             let moved = other.methods.iter().find(|(_, same)| same.api_accessor() == mount.api_accessor());
             let other_path = moved.map_or(path, |(path, _)| path);
             for user in scan_settings(self.rows, path, SettingKind::User) {
-                let name = user?.name;
-                if cluster_settings::get(other.rows, other_path, SettingKind::User, &name)?.is_none()
+                let user = user?;
+                let name = user.name;
+                let has_password =
+                    matches!(&user.setting, ClusterSetting::User(user) if KeptOut::can_log_in(user));
+                if has_password
+                    && cluster_settings::get(other.rows, other_path, SettingKind::User, &name)?.is_none()
                     && !self.is_disabled(mount, name.as_str(), None)?
                 {
                     logins.push(format!("{path}/{name}"));

@@ -1,6 +1,7 @@
-//! Carries the live second factors and imported CRLs through a restore, which must not weaken the protection of logins.
+//! Carries the live passwords, second factors, disabled people and imported CRLs through a restore, which must not weaken
+//! the protection of logins.
 
-use hyperion_vault_app::access::logins::mfa::LiveFactors;
+use hyperion_vault_app::access::logins::mfa::{KeptOut, LiveFactors, LiveLogins};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::grants::GrantVerifier;
 use hyperion_vault_core::state::Rows;
@@ -9,14 +10,23 @@ use hyperion_vault_core::state::content::ContentRecord;
 use super::imported_crls::LiveCrls;
 
 /// Pass the backup's records to [`LiveSafeguards::merge_live`] in their order, and then call
-/// [`LiveSafeguards::added_since`].
-#[derive(Default)]
+/// [`LiveSafeguards::finish`].
 pub(super) struct LiveSafeguards {
     factors: LiveFactors,
     crls: LiveCrls,
+    /// `None` for another cluster's backup, whose users may be newer than the live ones.
+    logins: Option<LiveLogins>,
 }
 
 impl LiveSafeguards {
+    pub(super) fn new(is_own: bool) -> LiveSafeguards {
+        LiveSafeguards {
+            factors: LiveFactors::default(),
+            crls: LiveCrls::default(),
+            logins: is_own.then(LiveLogins::default),
+        }
+    }
+
     /// Merges the live second factors or CRL into a restored record. The record must already be signed with this
     /// cluster's key.
     pub(super) fn merge_live(
@@ -26,17 +36,19 @@ impl LiveSafeguards {
         grants: &GrantVerifier,
     ) -> Result<(), AppError> {
         self.factors.keep(record, live, grants)?;
+        self.logins.iter_mut().for_each(|logins| logins.observe(record));
         self.crls.merge_live(record, live, grants)
     }
 
-    /// Returns the live records that the backup lacks: entities that have enrolled a second factor, and CRLs.
-    pub(super) fn added_since(
-        &self,
-        live: &dyn Rows,
-        grants: &GrantVerifier,
-    ) -> Result<Vec<ContentRecord>, AppError> {
+    /// Returns the records to stage last: the entities with second factors and the CRLs that the backup lacks, and then the
+    /// users and entities that take the place of staged ones.
+    pub(super) fn finish(self, live: &dyn Rows, grants: &GrantVerifier) -> Result<KeptOut, AppError> {
         let mut records = self.factors.newer_entities(live, grants)?;
         records.extend(self.crls.added_since(live, grants)?);
-        Ok(records)
+        let Some(mut logins) = self.logins else { return Ok(KeptOut { records, ..KeptOut::default() }) };
+        records.iter().for_each(|record| logins.observe(record));
+        let mut kept = logins.keep_out(live, grants)?;
+        records.append(&mut kept.records);
+        Ok(KeptOut { records, ..kept })
     }
 }

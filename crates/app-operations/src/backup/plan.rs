@@ -1,4 +1,4 @@
-//! Computes the preview of a restore: what it would add, change and remove.
+//! Computes the preview of a full restore: what it would add, change and remove.
 //!
 //! The restore's commands are applied to a [`Rehearsal`], an in-memory overlay of the state, and the result is compared
 //! with the live state. Secrets would take too much memory there, and a restore simply replaces them, so they are
@@ -10,6 +10,7 @@ mod tables;
 
 use std::collections::BTreeMap;
 
+use hyperion_vault_app::access::logins::mfa::KeptOut;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::policy::Principal;
@@ -23,11 +24,13 @@ use hyperion_vault_core::time::Timestamp;
 pub use kind::Kind;
 
 use self::secrets::SecretComparison;
+pub(super) use self::secrets::with_mount_path;
 use self::tables::TableComparison;
 use super::check::{CheckedBackup, RequiredKmsKey, refused};
 use super::engines::{disable_displaced_mounts, is_destination, live_audit_devices};
 use super::format::{BackupReader, FormatError, Header};
 use super::grants::relist_revocations;
+use super::leavers::announce_kept_out;
 use super::live_safeguards::LiveSafeguards;
 use super::mount_keys::MountKeys;
 use super::restore::is_restored;
@@ -80,7 +83,7 @@ impl Names {
         self.names.truncate(PLAN_NAMES_MAX);
     }
 
-    fn add(&mut self, name: &str) {
+    pub(super) fn add(&mut self, name: &str) {
         self.count += 1;
         if self.names.len() < PLAN_NAMES_MAX {
             self.names.push(name.to_owned());
@@ -99,23 +102,34 @@ impl Difference {
     }
 }
 
-/// Returns the changes that restoring the backup would make.
+impl Plan {
+    pub(super) fn new(
+        header: Header,
+        kms_keys: Vec<RequiredKmsKey>,
+        mut kinds: BTreeMap<Kind, Difference>,
+    ) -> Plan {
+        kinds.retain(|_, difference| *difference != Difference::default());
+        for kind in Kind::BASIC {
+            kinds.entry(kind).or_default();
+        }
+        Plan { header, kms_keys, kinds }
+    }
+}
+
+/// Returns the changes that restoring the whole backup would make.
 ///
 /// # Errors
 /// The refusal that the restore itself would get.
 pub(super) async fn plan(
     checked: CheckedBackup,
-    kms_keys: Vec<RequiredKmsKey>,
     dependencies: BackupDependencies,
     request: RestoreRequest,
     caller: Principal,
-) -> Result<Plan, AppError> {
-    let planning = tokio::task::spawn_blocking(move || {
-        let mut kinds = compute(&checked, &dependencies, &request, &caller)?;
-        kinds.retain(|kind, difference| Kind::BASIC.contains(kind) || *difference != Difference::default());
-        Ok(Plan { header: checked.verified.header, kms_keys, kinds })
-    });
-    planning.await.map_err(AppError::internal)?
+) -> Result<BTreeMap<Kind, Difference>, AppError> {
+    let planning = tokio::task::spawn_blocking(move || compute(&checked, &dependencies, &request, &caller));
+    let (kinds, kept_out) = planning.await.map_err(AppError::internal)??;
+    announce_kept_out(&kept_out);
+    Ok(kinds)
 }
 
 fn compute(
@@ -123,18 +137,17 @@ fn compute(
     dependencies: &BackupDependencies,
     request: &RestoreRequest,
     caller: &Principal,
-) -> Result<BTreeMap<Kind, Difference>, AppError> {
+) -> Result<(BTreeMap<Kind, Difference>, KeptOut), AppError> {
     let view = dependencies.replica.view();
     let now = dependencies.replica.now(&view)?;
     let id = RestoreId::default();
-    let prefix = request.prefix.as_deref();
     let mut run = DryRun { rows: Rehearsal::over(&*view)?, now, chunks: 0, bytes: 0 };
     run.apply(&request.begin_command(id))?;
     let is_newer = checked.verified.header.feature_level > meta::feature_level(&*view)?;
     let is_own =
         meta::cluster(&*view)?.is_some_and(|cluster| cluster.id == checked.verified.header.cluster_id);
     let mut secrets = SecretComparison::new(&*view);
-    let mut safeguards = LiveSafeguards::default();
+    let mut safeguards = LiveSafeguards::new(is_own && !request.revive_tokens);
     let mut mount_keys = MountKeys::new(dependencies, request, &checked.readability.branch_keys);
     let runtime = tokio::runtime::Handle::current();
     let input = checked.file.reader().map_err(FormatError::Io);
@@ -155,44 +168,36 @@ fn compute(
             }
             relist_revocations(&records, request.revive_tokens, &*view)?
                 .map_or(Ok(()), |command| run.apply(&command))?;
-            records
-                .into_iter()
-                .try_for_each(|record| compare_or_stage(record, prefix.is_some(), &mut secrets, &mut run))?;
+            records.into_iter().try_for_each(|record| compare_or_stage(record, &mut secrets, &mut run))?;
         }
     }
     reader.verified().map_err(refused)?;
-    if prefix.is_none() {
-        let displaced = disable_displaced_mounts(&run.rows, now, &dependencies.grants)?;
-        let added = safeguards.added_since(&*view, &dependencies.grants)?;
-        let devices = live_audit_devices(&*view, &dependencies.grants)?;
-        added.into_iter().chain(devices).chain(displaced).try_for_each(|record| run.stage(record))?;
-    }
-    run.apply(&Command::SwitchRestore(SwitchRestore { id, chunks: run.chunks, caller: caller.fingerprint }))?;
+    let displaced = disable_displaced_mounts(&run.rows, now, &dependencies.grants)?;
+    let mut kept_out = safeguards.finish(&*view, &dependencies.grants)?;
+    let devices = live_audit_devices(&*view, &dependencies.grants)?;
+    kept_out.records.drain(..).chain(devices).chain(displaced).try_for_each(|record| run.stage(record))?;
+    let switch = SwitchRestore { id, chunks: run.chunks, caller: caller.fingerprint, merges_with: None };
+    run.apply(&Command::SwitchRestore(switch))?;
 
     let after = run.rows.restored();
-    let mut kinds = BTreeMap::from(Kind::BASIC.map(|kind| (kind, Difference::default())));
-    kinds.extend(secrets.finish(request, &after)?);
-    if prefix.is_none() {
-        let engines = &dependencies.engines;
-        TableComparison { before: &*view, after: &after, now, is_own, engines, kinds: &mut kinds }.run()?;
-    }
-    Ok(kinds)
+    let mut kinds = BTreeMap::from(secrets.finish(&after)?);
+    let engines = &dependencies.engines;
+    TableComparison { before: &*view, after: &after, now, is_own, engines, kinds: &mut kinds }.run()?;
+    Ok((kinds, kept_out))
 }
 
 /// Compares a secret or its history with the live one, and stages the records that the dry run needs. A new kind of
 /// record needs an arm here, and a comparison in `tables.rs`.
 fn compare_or_stage(
     record: ContentRecord,
-    has_prefix: bool,
     secrets: &mut SecretComparison<'_>,
     run: &mut DryRun<'_>,
 ) -> Result<(), AppError> {
     let is_rehearsed = match &record {
-        // Stage the secrets that `SwitchRestore` checks: it looks for the keys of engine mounts, and limits the number
-        // of secrets under a prefix.
+        // Stage the secrets that `SwitchRestore` checks: it looks for the keys of engine mounts.
         ContentRecord::Secret(secret) => {
             secrets.observe(secret)?;
-            has_prefix || secret.name.is_engine_key()
+            secret.name.is_engine_key()
         }
         ContentRecord::History(history) => {
             secrets.compare_history(Some(history))?;

@@ -1,16 +1,18 @@
 //! Stages a restore through the Raft log in idempotent chunks, then activates it with one command. A failure before
 //! that command leaves the data unchanged.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hyperion_vault_app::access::roles::assignment::check_own_admin_role;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::failpoint::reached;
 use hyperion_vault_app::progress;
+use hyperion_vault_app::state::replica::request::notify;
 use hyperion_vault_app_governance::record::Import;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_cluster::InternalCall;
-use hyperion_vault_core::limits::{CLUSTER_SETTING_BYTES_MAX, STAGED_BYTES_MAX, STAGED_RECORDS_MAX};
+use hyperion_vault_core::limits::{STAGED_BYTES_MAX, STAGED_RECORDS_MAX};
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::state::command::{
     AbandonRestore, EngineCommand, SetEnginePause, StageRecords, SwitchRestore, TimeCommand,
@@ -18,20 +20,25 @@ use hyperion_vault_core::state::command::{
 use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::table::restore::{self, RestoreId};
 use hyperion_vault_core::state::table::timeline::STEP_MS_MAX;
-use hyperion_vault_core::state::table::{meta, secrets};
-use hyperion_vault_core::state::{Command, ENGINES_SINCE, Outcome, Refusal, TIMELINE_SINCE};
+use hyperion_vault_core::state::table::{engine_state, meta, secrets};
+use hyperion_vault_core::state::{
+    Command, ENGINES_SINCE, EncodeError, Outcome, Refusal, SAFE_DEFAULTS_SINCE, TIMELINE_SINCE,
+};
 use hyperion_vault_core::time::Timestamp;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use super::check::{CheckedBackup, RequiredKmsKey, check, refused};
-use super::engines::{disable_displaced_mounts, is_access_event, is_destination, live_audit_devices};
+use super::engines::{
+    disable_displaced_mounts, has_other_external_work, is_access_event, is_destination, live_audit_devices,
+};
 use super::environments::BackedUpEnvironments;
 use super::format::{BackupReader, FormatError, Verified};
 use super::grants::{keep_last_use, open_and_sign, relist_revocations};
+use super::leavers::{announce_kept_out, warn_about_readmitted};
 use super::live_safeguards::LiveSafeguards;
 use super::mount_keys::MountKeys;
-use super::plan::{Plan, plan};
+use super::plan::{Kind, Plan, plan};
 use super::rotations::{RotationSummary, rescheduled};
 use super::temporary_grants::end_temporary_grants;
 use super::{Backups, RestoreRequest, SpooledBackup};
@@ -43,19 +50,19 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// engines and auth methods can then have fields that an older member would ignore, and the state machine cannot check
 /// for those.
 const FIELD_LEVELS_SINCE: u32 = 16;
-const STAGING: &str = "restoring records";
+pub(super) const STAGING: &str = "restoring records";
 /// Number of chunks to read ahead.
 const WAITING_CHUNKS_MAX: usize = 2;
-/// Number of displaced mounts staged by one command.
-const DISPLACED_CHUNK_MOUNTS: usize = STAGED_BYTES_MAX / CLUSTER_SETTING_BYTES_MAX;
-
-/// Warning shown when restoring another cluster's secrets that have rotation targets, without a pause.
-pub const SHARED_TARGET_WARNING: &str = "this vault will rotate database passwords that the source cluster manages, unless all its nodes have \
-    VAULT_ROTATION_ENABLED=false";
 
 /// Warning shown when restoring another cluster's leases, rotation targets or engine rotations.
-pub const PAUSE_WARNING: &str = "notifications, database access, lease revocation and the engines' scheduled rotation will be paused, because the backup is \
-    from another cluster; once that cluster is shut down, run `hyperion-vault lease resume`";
+pub const PAUSE_WARNING: &str = "the backup is from another cluster, so password rotation, database access, lease revocation, \
+    notifications and the engines' scheduled rotation are paused after the restore; once that cluster is shut down, run \
+    `hyperion-vault lease resume`";
+
+const WOULD_PAUSE_OWN_WORK: &str = "the selected secrets include database passwords that another cluster rotates, and pausing \
+    their rotation would also stop this cluster's own rotations, revocations and notifications, so nothing was changed. To read \
+    them, restore into an empty vault. To move them here, run `hyperion-vault secret set NAME --no-rotation` for each in the \
+    other cluster, restore a new backup, and set their targets here";
 
 /// The result of a dry run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,20 +92,23 @@ impl Backups {
         caller.authorize_admin()?;
         let _guard = self.restoring.try_lock().map_err(|_| AppError::from(Refusal::RestoreRunning))?;
         let (checked, needs) = self.validate(caller, file, request).await?;
-        let with_target = checked.rotations.with_target;
-        if with_target > 0 && !self.is_own(&checked.verified)? && !self.pauses_engines(&checked)? {
-            tracing::warn!(with_target, "restoring another cluster's secrets: {SHARED_TARGET_WARNING}");
+        let pauses_engines = self.pauses_engines(&checked)?;
+        if request.prefix.is_some() {
+            self.restore_part(&checked, caller, request, audit).await?;
+        } else {
+            audit.record_before_change().await?;
+            let import = self.import_facts(&checked, request).await?;
+            let id = self.new_id();
+            self.begin(id, &checked.verified, request).await?;
+            let switched = self.stage_and_switch(id, checked, import, caller, request, audit).await;
+            self.abandon_on_error(id, switched).await?;
         }
-        audit.record_before_change().await?;
-        let import = self.import_facts(&checked, request).await?;
-        let id = self.new_id();
-        self.begin(id, &checked.verified, request).await?;
-        let switched = self.stage_and_switch(id, checked, import, caller, request, audit).await;
-        match switched {
-            Ok(()) => audit.confirm_rights(),
-            Err(_) => self.abandon(id).await,
+        audit.confirm_rights();
+        if pauses_engines {
+            tracing::warn!("{PAUSE_WARNING}");
+            notify(PAUSE_WARNING);
         }
-        switched.map(|()| needs)
+        Ok(needs)
     }
 
     /// Returns the changes that [`Backups::restore`] would make, without applying them.
@@ -117,8 +127,13 @@ impl Backups {
         let is_own = self.is_own(&checked.verified)?;
         let pauses_engines = self.pauses_engines(&checked)?;
         progress::report("comparing the backup with the current data", 0, None);
-        let changes =
-            plan(checked, kms_keys, self.dependencies.clone(), request.clone(), caller.clone()).await?;
+        let header = checked.verified.header.clone();
+        let kinds = if request.prefix.is_some() {
+            BTreeMap::from([(Kind::Secrets, self.plan_part(&checked, request, None).await?.secrets)])
+        } else {
+            plan(checked, self.dependencies.clone(), request.clone(), caller.clone()).await?
+        };
+        let changes = Plan::new(header, kms_keys, kinds);
         Ok(Preview { changes, rotations, is_own, pauses_engines })
     }
 
@@ -132,12 +147,16 @@ impl Backups {
         let replica = &self.dependencies.replica;
         check_own_admin_role(&*replica.view(), caller)?;
         replica.require_level(request.begin_command(RestoreId::default()).level()).await?;
+        if request.prefix.is_some() {
+            replica.require_level(SAFE_DEFAULTS_SINCE).await?;
+        }
         self.refuse_second_restore().await?;
         let now = replica.now(&replica.view())?;
         progress::report("verifying the backup", 0, None);
         let checked = check(file, self, request, now).await?;
         self.refuse_other_cluster(&checked, request)?;
         self.refuse_other_environment(&checked.environments, self.is_own(&checked.verified)?)?;
+        self.refuse_pause_of_own_work(&checked, request).await?;
         let level = checked.verified.header.feature_level;
         if request.prefix.is_none() && level >= FIELD_LEVELS_SINCE {
             replica.require_level(level).await?;
@@ -181,7 +200,35 @@ impl Backups {
         )))
     }
 
-    fn refuse_other_environment(
+    /// The pause is for the whole cluster, and a partial restore must change nothing outside its scope.
+    async fn refuse_pause_of_own_work(
+        &self,
+        checked: &CheckedBackup,
+        request: &RestoreRequest,
+    ) -> Result<(), AppError> {
+        let view = self.dependencies.replica.view();
+        if request.prefix.is_none()
+            || !self.pauses_engines(checked)?
+            || engine_state::paused_since(&*view)?.is_some()
+        {
+            return Ok(());
+        }
+        let request = request.clone();
+        let engines = self.account_engines();
+        let search = tokio::task::spawn_blocking(move || has_other_external_work(&*view, &request, &engines));
+        if search.await.map_err(AppError::internal)?? {
+            return Err(AppError::Conflict(WOULD_PAUSE_OWN_WORK.to_owned()));
+        }
+        Ok(())
+    }
+
+    /// Returns the kinds of engines that change outside systems.
+    pub(super) fn account_engines(&self) -> Vec<&'static str> {
+        let engines = self.dependencies.engines.iter().filter(|engine| engine.changes_outside());
+        engines.map(|engine| engine.kind()).collect()
+    }
+
+    pub(super) fn refuse_other_environment(
         &self,
         backed_up: &BackedUpEnvironments,
         is_own: bool,
@@ -193,7 +240,7 @@ impl Backups {
     }
 
     /// Returns whether the backup was taken from this cluster.
-    fn is_own(&self, verified: &Verified) -> Result<bool, AppError> {
+    pub(super) fn is_own(&self, verified: &Verified) -> Result<bool, AppError> {
         let cluster = meta::cluster(&*self.dependencies.replica.view())?;
         Ok(cluster.is_some_and(|cluster| cluster.id == verified.header.cluster_id))
     }
@@ -205,13 +252,13 @@ impl Backups {
         Ok(can_pause && checked.has_external_work && !self.is_own(&checked.verified)?)
     }
 
-    fn new_id(&self) -> RestoreId {
+    pub(super) fn new_id(&self) -> RestoreId {
         let mut id = RestoreId::default();
         self.dependencies.entropy.fill(&mut id);
         id
     }
 
-    async fn begin(
+    pub(super) async fn begin(
         &self,
         id: RestoreId,
         verified: &Verified,
@@ -224,6 +271,17 @@ impl Backups {
         Ok(())
     }
 
+    /// Stages the pause and imports the branch keys that the backup needs.
+    pub(super) async fn prepare(&self, id: RestoreId, checked: &CheckedBackup) -> Result<(), AppError> {
+        if self.pauses_engines(checked)? {
+            self.step(Command::Engine(EngineCommand::SetPause(SetEnginePause::WithRestore(id)))).await?;
+        }
+        for import in checked.readability.branch_keys.imports() {
+            self.step(import).await?;
+        }
+        Ok(())
+    }
+
     async fn stage_and_switch(
         &self,
         id: RestoreId,
@@ -233,44 +291,45 @@ impl Backups {
         request: &RestoreRequest,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        if self.pauses_engines(&checked)? {
-            self.step(Command::Engine(EngineCommand::SetPause(SetEnginePause::WithRestore(id)))).await?;
-            tracing::warn!("{PAUSE_WARNING}");
-        }
-        for import in checked.readability.branch_keys.imports() {
-            self.step(import).await?;
-        }
+        self.prepare(id, &checked).await?;
         let is_own = self.is_own(&checked.verified)?;
         let taken_at = checked.verified.header.time;
-        let environments = checked.environments.clone();
-        let mut chunks = self.stage(id, checked, request).await?;
+        let (chunks, safeguards) = self.stage(id, checked, request).await?;
+        let view = self.dependencies.replica.view();
+        let grants = self.dependencies.grants.clone();
+        let finding = tokio::task::spawn_blocking(move || {
+            Ok::<_, AppError>((safeguards.finish(&*view, &grants)?, live_audit_devices(&*view, &grants)?))
+        });
+        let (mut kept_out, devices) = finding.await.map_err(AppError::internal)??;
+        let live_records = kept_out.records.drain(..).chain(devices).collect();
+        let chunks = self.stage_records(id, chunks, live_records).await?;
         self.rewind_staged(id, taken_at).await?;
-        if request.prefix.is_none() {
-            let view = self.dependencies.replica.view();
-            let displaced = disable_displaced_mounts(
-                &*view,
-                self.dependencies.replica.now(&view)?,
-                &self.dependencies.grants,
-            )?;
-            for records in displaced.chunks(DISPLACED_CHUNK_MOUNTS).map(<[_]>::to_vec) {
-                self.step(Command::StageRecords(StageRecords { id, chunk: chunks, records })).await?;
-                chunks += 1;
-            }
-        }
+        let view = self.dependencies.replica.view();
+        let now = self.dependencies.replica.now(&view)?;
+        let displaced = disable_displaced_mounts(&*view, now, &self.dependencies.grants)?;
+        let chunks = self.stage_records(id, chunks, displaced).await?;
         reached("restore", "staged").await;
-        if !is_own && request.prefix.is_none() {
+        if !is_own {
             self.import_coverage(import).await?;
         }
-        // Check the environments again. Renames are refused during staging, but one may have been under way when
-        // staging began, or been made through a node with an earlier release.
-        self.refuse_other_environment(&environments, is_own)?;
-        let switch = SwitchRestore { id, chunks, caller: caller.fingerprint };
-        self.dependencies.replica.record_rights(Command::SwitchRestore(switch.clone()), audit).await?;
         let before = self.dependencies.replica.view();
-        let switched = self.step(Command::SwitchRestore(switch)).await;
-        if request.prefix.is_none() && self.is_switched(id)? {
-            super::leavers::warn_about_readmitted(before, self.dependencies.replica.view(), is_own).await;
+        let switch = SwitchRestore { id, chunks, caller: caller.fingerprint, merges_with: None };
+        let switched = self.switch(switch, audit).await;
+        if self.is_switched(id)? {
+            announce_kept_out(&kept_out);
+            warn_about_readmitted(before, self.dependencies.replica.view(), is_own).await;
         }
+        switched
+    }
+
+    pub(super) async fn switch(
+        &self,
+        switch: SwitchRestore,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        let SwitchRestore { id, chunks, .. } = switch;
+        self.dependencies.replica.record_rights(Command::SwitchRestore(switch.clone()), audit).await?;
+        let switched = self.step(Command::SwitchRestore(switch)).await;
         if switched.is_ok() {
             tracing::warn!(chunks, "restore activated");
         }
@@ -287,7 +346,7 @@ impl Backups {
 
     /// If the backup is dated in the future, moves the dates in the staged records back, as a rewind of cluster time
     /// would have done in the source cluster.
-    async fn rewind_staged(&self, id: RestoreId, taken_at: Timestamp) -> Result<(), AppError> {
+    pub(super) async fn rewind_staged(&self, id: RestoreId, taken_at: Timestamp) -> Result<(), AppError> {
         let replica = &self.dependencies.replica;
         let ahead_ms = taken_at.ms_since(replica.now(&replica.view())?);
         if ahead_ms > STEP_MS_MAX && meta::feature_level(&*replica.view())? >= TIMELINE_SINCE {
@@ -305,25 +364,24 @@ impl Backups {
         Ok(last.is_some_and(|last| last.id == id))
     }
 
-    /// Stages all records and returns the number of chunks.
+    /// Stages the records of a full restore. Returns the number of chunks, and the safeguards that have seen them.
     async fn stage(
         &self,
         id: RestoreId,
         checked: CheckedBackup,
         request: &RestoreRequest,
-    ) -> Result<u64, AppError> {
+    ) -> Result<(u64, LiveSafeguards), AppError> {
         let CheckedBackup { file, verified, keys, readability, retention, .. } = checked;
         let own_keys = self.dependencies.grants.keys_for(InternalCall, &*self.dependencies.replica.view())?;
         let mut mount_keys = MountKeys::new(&self.dependencies, request, &readability.branch_keys);
-        progress::report(STAGING, 0, request.prefix.is_none().then_some(verified.trailer.records));
+        progress::report(STAGING, 0, Some(verified.trailer.records));
         let is_own = self.is_own(&verified)?;
         let revives = request.revive_tokens;
-        let is_full = request.prefix.is_none();
         let (sender, mut chunks) = mpsc::channel(WAITING_CHUNKS_MAX);
         let request = request.clone();
         let reading = tokio::task::spawn_blocking(move || read_chunks(&file, &request, &sender));
         let mut count = 0;
-        let mut safeguards = LiveSafeguards::default();
+        let mut safeguards = LiveSafeguards::new(is_own && !revives);
         while let Some(chunk) = chunks.recv().await {
             progress::advance(STAGING, chunk.len());
             let now = self.dependencies.replica.now(&self.dependencies.replica.view())?;
@@ -353,34 +411,25 @@ impl Backups {
         }
         let read_again = reading.await.map_err(AppError::internal)?.map_err(refused)?;
         match read_again {
-            Some(again) if again == verified => self.stage_live_records(id, count, safeguards, is_full).await,
+            Some(again) if again == verified => Ok((count, safeguards)),
             _ => Err(AppError::internal("the uploaded backup changed on disk during staging")),
         }
     }
 
-    /// Stages the live records that the restore must keep: CRLs and entities with second factors that the backup lacks
-    /// and, in a full restore, the audit devices. Numbers the chunks from `chunk`, and returns the total number of
-    /// chunks.
-    async fn stage_live_records(
+    /// Stages records in chunks that are numbered from `chunk`, and returns the total number of chunks.
+    pub(super) async fn stage_records(
         &self,
         id: RestoreId,
         mut chunk: u64,
-        safeguards: LiveSafeguards,
-        is_full: bool,
+        records: Vec<ContentRecord>,
     ) -> Result<u64, AppError> {
-        let view = self.dependencies.replica.view();
-        let grants = self.dependencies.grants.clone();
-        let finding = tokio::task::spawn_blocking(move || {
-            let devices = if is_full { live_audit_devices(&*view, &grants)? } else { Vec::new() };
-            Ok::<_, AppError>([safeguards.added_since(&*view, &grants)?, devices].concat())
-        });
-        let newer = finding.await.map_err(AppError::internal)??;
-        let mut largest = 1_usize;
-        for record in &newer {
-            largest = largest.max(record.encode()?.len());
+        let mut open = Chunk::default();
+        let mut chunks = Vec::new();
+        for record in records {
+            chunks.extend(open.add(record)?);
         }
-        for records in newer.chunks((STAGED_BYTES_MAX / largest).clamp(1, STAGED_RECORDS_MAX)) {
-            self.step(Command::StageRecords(StageRecords { id, chunk, records: records.to_vec() })).await?;
+        for records in chunks.into_iter().chain(open.finish()) {
+            self.step(Command::StageRecords(StageRecords { id, chunk, records })).await?;
             chunk += 1;
         }
         Ok(chunk)
@@ -409,39 +458,62 @@ impl Backups {
         }
     }
 
-    /// Aborts the restore. If this fails, the leader aborts it once it notices the stall.
-    async fn abandon(&self, id: RestoreId) {
+    /// Aborts the restore if `result` is an error. If that fails, the leader aborts it once it notices the stall.
+    pub(super) async fn abandon_on_error(
+        &self,
+        id: RestoreId,
+        result: Result<(), AppError>,
+    ) -> Result<(), AppError> {
         let command = Command::AbandonRestore(AbandonRestore { id });
-        if let Err(error) = self.dependencies.replica.propose_recorded(InternalCall, command).await {
+        if result.is_err()
+            && let Err(error) = self.dependencies.replica.propose_recorded(InternalCall, command).await
+        {
             tracing::warn!(detail = error.detail(), "failed to abort the restore: {error}");
         }
+        result
     }
 }
 
-/// Sends the selected records in chunks. Returns `None` if the receiver was dropped.
+/// The records of one staging command.
+#[derive(Default)]
+struct Chunk {
+    records: Vec<ContentRecord>,
+    bytes: usize,
+}
+
+impl Chunk {
+    /// If the record does not fit, returns the earlier records and begins the next chunk with it.
+    fn add(&mut self, record: ContentRecord) -> Result<Option<Vec<ContentRecord>>, EncodeError> {
+        let size = record.encode()?.len();
+        let is_full = self.records.len() >= STAGED_RECORDS_MAX || self.bytes + size > STAGED_BYTES_MAX;
+        let full = if is_full { std::mem::take(self).finish() } else { None };
+        self.bytes += size;
+        self.records.push(record);
+        Ok(full)
+    }
+
+    fn finish(self) -> Option<Vec<ContentRecord>> {
+        (!self.records.is_empty()).then_some(self.records)
+    }
+}
+
+/// Sends the restored records in chunks. Returns `None` if the receiver was dropped.
 fn read_chunks(
     file: &SpooledBackup,
     request: &RestoreRequest,
     sender: &mpsc::Sender<Vec<ContentRecord>>,
 ) -> Result<Option<Verified>, FormatError> {
     let mut reader = BackupReader::begin(file.reader()?)?;
-    let mut chunk = Vec::new();
-    let mut bytes = 0;
+    let mut open = Chunk::default();
     while let Some(record) = reader.next_record()? {
-        if !is_restored(&record, request) {
-            continue;
+        if is_restored(&record, request)
+            && let Some(full) = open.add(record).map_err(std::io::Error::other)?
+            && sender.blocking_send(full).is_err()
+        {
+            return Ok(None);
         }
-        let size = record.encode().map_err(std::io::Error::other)?.len();
-        if chunk.len() >= STAGED_RECORDS_MAX || (bytes + size > STAGED_BYTES_MAX && bytes > 0) {
-            if sender.blocking_send(std::mem::take(&mut chunk)).is_err() {
-                return Ok(None);
-            }
-            bytes = 0;
-        }
-        bytes += size;
-        chunk.push(record);
     }
-    if !chunk.is_empty() && sender.blocking_send(chunk).is_err() {
+    if open.finish().is_some_and(|last| sender.blocking_send(last).is_err()) {
         return Ok(None);
     }
     reader.verified().map(Some)

@@ -163,7 +163,7 @@ fn any_restore_command() -> impl Strategy<Value = Command> {
         }),
         3 => (0..2_u8, 0..2_u64).prop_map(|(id, chunks)| {
             let caller = TokenFingerprint::of(b"a");
-            Command::SwitchRestore(SwitchRestore { id: [id; 16], chunks, caller })
+            Command::SwitchRestore(SwitchRestore { id: [id; 16], chunks, caller, merges_with: None })
         }),
         2 => Just(Command::SweepRestore(SweepRestore {})),
     ]
@@ -336,7 +336,7 @@ async fn restore_changes_the_revisions_of_its_tables() {
         Command::Bootstrap(Bootstrap { fingerprint: caller, mac: None }),
         create(1, 1),
         Command::BeginRestore(BeginRestore { id, prefix: None, revive_tokens: true, is_exact: None }),
-        Command::SwitchRestore(SwitchRestore { id, chunks: 0, caller }),
+        Command::SwitchRestore(SwitchRestore { id, chunks: 0, caller, merges_with: None }),
     ] {
         run = run.step(Step::Apply(vec![(1, command)])).await;
     }

@@ -13,11 +13,10 @@ use hyperion_vault_core::state::table::{histories, kv_mounts, secrets};
 use hyperion_vault_core::state::{Rows, StateFault};
 
 use super::{Difference, Kind};
-use crate::backup::RestoreRequest;
 
 pub(super) struct SecretComparison<'a> {
     rows: &'a dyn Rows,
-    /// The IDs of all selected secrets in the backup, including deleted ones.
+    /// The IDs of all secrets in the backup, including deleted ones.
     backed_up: HashSet<[u8; 16]>,
     /// The IDs of the live secrets that have a namesake in the backup.
     matched: HashSet<[u8; 16]>,
@@ -59,24 +58,14 @@ impl<'a> SecretComparison<'a> {
     }
 
     /// Adds the live secrets that the backup lacks, and returns the changes to secrets and to deleted secrets.
-    pub(super) fn finish(
-        mut self,
-        request: &RestoreRequest,
-        after: &dyn Rows,
-    ) -> Result<[(Kind, Difference); 2], AppError> {
+    pub(super) fn finish(mut self, after: &dyn Rows) -> Result<[(Kind, Difference); 2], AppError> {
         self.compare_history(None)?;
         let rows = self.rows;
         let mut deleted = Difference::default();
-        let prefix = request.prefix.as_deref().unwrap_or_default();
-        let page = |last: Option<&Secret>, limit| {
-            secrets::page_all(rows, prefix, last.map(|last| &last.name), limit)
-        };
+        let page =
+            |last: Option<&Secret>, limit| secrets::page_all(rows, "", last.map(|last| &last.name), limit);
         for secret in Scan::new(page) {
             let secret = secret?;
-            // The scan is in name order, so no later secret is selected either.
-            if !request.covers(&secret) {
-                break;
-            }
             let id = secret.id.as_bytes();
             if secret.is_deleted() && !self.backed_up.contains(id) {
                 deleted.removed.add(secret.name.visible().as_qualified());
@@ -95,7 +84,11 @@ impl<'a> SecretComparison<'a> {
 }
 
 /// Formats a qualified name as `MOUNT:NAME`, or as `NAME` in the built-in mount.
-fn with_mount_path(qualified: &str, before: &dyn Rows, after: &dyn Rows) -> Result<String, StateFault> {
+pub(in crate::backup) fn with_mount_path(
+    qualified: &str,
+    before: &dyn Rows,
+    after: &dyn Rows,
+) -> Result<String, StateFault> {
     let (prefix, name) = MountId::split_name(qualified);
     let Some(mount) = MountId::from_name_prefix(prefix) else { return Ok(name.to_owned()) };
     let is_restored = matches!(mount, MountId::Kv(id) if kv_mounts::get(after, &id)?.is_some());

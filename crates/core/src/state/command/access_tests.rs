@@ -80,7 +80,7 @@ impl Vault {
     }
 
     fn revoke(&mut self, accessor: Accessor) -> Result<ServiceToken, Refusal> {
-        self.service_token(Command::RevokeServiceToken(RevokeServiceToken { accessor }))
+        self.service_token(Command::RevokeServiceToken(RevokeServiceToken::new(accessor)))
     }
 
     fn renew(&mut self, accessor: Accessor, expires_at: Timestamp) -> Result<ServiceToken, Refusal> {
@@ -120,7 +120,8 @@ impl Vault {
         self.run(Command::BeginRestore(BeginRestore { id, prefix: None, revive_tokens, is_exact: None }))
             .unwrap();
         self.run(Command::StageRecords(StageRecords { id, chunk: 0, records })).unwrap();
-        let switched = self.run(Command::SwitchRestore(SwitchRestore { id, chunks: 1, caller }));
+        let switched =
+            self.run(Command::SwitchRestore(SwitchRestore { id, chunks: 1, caller, merges_with: None }));
         self.run(Command::SweepRestore(SweepRestore {})).unwrap();
         switched
     }

@@ -159,7 +159,12 @@ impl Cluster {
             self.run(Command::StageRecords(StageRecords { id, chunk, records: records.to_vec() }));
         }
         let chunks = covered.chunks(3).count() as u64;
-        self.run(Command::SwitchRestore(SwitchRestore { id, chunks, caller: fingerprint(1) }));
+        self.run(Command::SwitchRestore(SwitchRestore {
+            id,
+            chunks,
+            caller: fingerprint(1),
+            merges_with: None,
+        }));
         self.run(Command::AbandonRestore(AbandonRestore { id }));
         while restore::get(&self.rows).unwrap().sweeping {
             self.run(Command::SweepRestore(SweepRestore {}));

@@ -203,7 +203,7 @@ fn level_6_additions() -> Vec<Proposal> {
     let commands = [
         Command::BeginRestore(begin),
         Command::StageRecords(StageRecords { id, chunk: 3, records: one_record_of_each_kind() }),
-        Command::SwitchRestore(SwitchRestore { id, chunks: 4, caller }),
+        Command::SwitchRestore(SwitchRestore { id, chunks: 4, caller, merges_with: None }),
         Command::AbandonRestore(AbandonRestore { id }),
         Command::SweepRestore(SweepRestore {}),
     ];

@@ -134,7 +134,13 @@ impl Vault {
         self.run(Command::BeginRestore(BeginRestore { id, prefix, revive_tokens: false, is_exact: None }))
             .unwrap();
         self.run(Command::StageRecords(StageRecords { id, chunk: 0, records })).unwrap();
-        self.run(Command::SwitchRestore(SwitchRestore { id, chunks: 1, caller: caller() })).unwrap();
+        self.run(Command::SwitchRestore(SwitchRestore {
+            id,
+            chunks: 1,
+            caller: caller(),
+            merges_with: None,
+        }))
+        .unwrap();
         self.run(Command::SweepRestore(SweepRestore {})).unwrap();
     }
 }

@@ -155,7 +155,7 @@ impl Vault {
 
     fn switch(&mut self, chunks: u64) -> Result<Effect, Refusal> {
         let caller = tokens::get(&self.visible_rows(), &token_name("me")).unwrap().unwrap().fingerprint;
-        self.run(Command::SwitchRestore(SwitchRestore { id: ID, chunks, caller }))
+        self.run(Command::SwitchRestore(SwitchRestore { id: ID, chunks, caller, merges_with: None }))
     }
 
     fn restore(&mut self, begin: BeginRestore, records: &[ContentRecord]) -> Result<Effect, Refusal> {
@@ -224,7 +224,7 @@ proptest! {
                 prop_assert_eq!(vault.content(), untouched.clone());
             }
             let chunks = backup.chunks(3).count() as u64;
-            let switch = SwitchRestore { id, chunks, caller: fingerprint(1) };
+            let switch = SwitchRestore { id, chunks, caller: fingerprint(1), merges_with: None };
             vault.run(Command::SwitchRestore(switch)).unwrap();
             prop_assert_eq!(vault.content(), content.clone());
             vault.sweep();
@@ -408,7 +408,7 @@ fn rejects_caller_whose_name_was_reused() {
     let chunks = vault.stage(&backup);
     vault.revoke("me").unwrap();
     vault.token("me", "admin", 9).unwrap();
-    let switch = SwitchRestore { id: ID, chunks, caller: fingerprint(1) };
+    let switch = SwitchRestore { id: ID, chunks, caller: fingerprint(1), merges_with: None };
     assert_eq!(vault.run(Command::SwitchRestore(switch)), Err(Refusal::TokenNotFound));
     vault.revoke("me").unwrap();
     vault.role("reader", "db/*").unwrap();
@@ -436,7 +436,14 @@ fn revocations_survive_restore_and_name_reuse() {
             vault.run(Command::StageRecords(StageRecords { id, chunk, records: records.to_vec() })).unwrap();
         }
         let chunks = tuesday.chunks(2).count() as u64;
-        vault.run(Command::SwitchRestore(SwitchRestore { id, chunks, caller: fingerprint(1) })).unwrap();
+        vault
+            .run(Command::SwitchRestore(SwitchRestore {
+                id,
+                chunks,
+                caller: fingerprint(1),
+                merges_with: None,
+            }))
+            .unwrap();
         vault.sweep();
         assert!(vault.is_live("service") && !vault.is_live("leaked"));
     }

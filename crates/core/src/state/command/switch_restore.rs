@@ -3,6 +3,8 @@
 //! The caller's token and roles are preserved so that the caller is not locked out. Used bootstrap tokens stay used,
 //! and revoked tokens stay revoked unless `revive_tokens` is set.
 
+mod merge;
+
 use minicbor::{Decode, Encode};
 
 use super::restore_caller::{RestoreCaller, revoke};
@@ -33,6 +35,10 @@ pub struct SwitchRestore {
     /// The requesting token, identified by fingerprint because its name could be reassigned during staging.
     #[n(2)]
     pub caller: TokenFingerprint,
+    /// For a partial restore, the [digest](SwitchRestore::digest) of the live secrets from which the staged ones were
+    /// derived. Only entries from below feature level [`SAFE_DEFAULTS_SINCE`](crate::state::SAFE_DEFAULTS_SINCE) lack it.
+    #[cbor(n(3), with = "minicbor::bytes")]
+    pub merges_with: Option<[u8; 32]>,
 }
 
 impl SwitchRestore {
@@ -55,9 +61,12 @@ impl SwitchRestore {
         let Some(caller) = RestoreCaller::find(rows, &self.caller, now)? else {
             return Ok(Refusal::TokenNotFound.outcome());
         };
-        let switched = match &staging.prefix {
-            Some(prefix) => replace_selected(self.id, prefix, staging.is_exact == Some(true), now, rows)?,
-            None => replace_all(&staging, &caller, now, rows)?,
+        let switched = match (&staging.prefix, &self.merges_with) {
+            (Some(prefix), Some(digest)) => merge::merge(self.id, prefix, digest, now, rows)?,
+            (Some(prefix), None) => {
+                replace_selected(self.id, prefix, staging.is_exact == Some(true), now, rows)?
+            }
+            (None, _) => replace_all(&staging, &caller, now, rows)?,
         };
         Ok(match switched {
             Ok(()) => {
@@ -139,7 +148,8 @@ fn mark_rewrap_incomplete(rows: &mut dyn RowsMut) -> Result<(), StateFault> {
     }
 }
 
-/// Replaces the selected secrets, including hidden ones, with the staged secrets.
+/// Applies an entry without [`SwitchRestore::merges_with`]: replaces the selected secrets, including hidden ones, with the
+/// staged secrets.
 fn replace_selected(
     id: RestoreId,
     prefix: &str,

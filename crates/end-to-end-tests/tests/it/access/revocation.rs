@@ -110,10 +110,8 @@ async fn restore_preview_lists_all_that_ends() {
     put_secret(&vault, "binned").await;
     vault.expect(Method::DELETE, "/v1/secrets/binned?recoverable=true", Value::Null, 204).await;
     let shown = preview().await;
-    let (data, people) = (
-        ["deleted secrets +0 ~0 -1", "database roles +1 ~0 -0"],
-        ["entities +0 ~0 -1", "groups +0 ~0 -1", "suspensions +0 ~0 -1"],
-    );
+    let (data, people) =
+        (["deleted secrets +0 ~0 -1", "database roles +1 ~0 -0"], ["entities +0 ~1 -0", "groups +0 ~0 -1"]);
     assert_eq!(changes(&shown), [&data[..], &ending, &people].concat());
     let leases = shown["kinds"].as_array().unwrap().iter().find(|kind| kind["kind"] == "leases").unwrap();
     assert_eq!(texts(&leases["difference"]["removed"]["names"], ""), [dropped["lease_id"].as_str().unwrap()]);

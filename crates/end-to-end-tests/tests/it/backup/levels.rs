@@ -10,7 +10,15 @@ async fn full_restore_waits_for_the_feature_level_of_the_backup() {
     put(&source, "shop/key", "value").await;
     let file = backup(&source).await;
     let older = Vault::start(&[("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", "15")]);
-    let message = refusal(restore(&older, "", file.clone()).await, 409).await;
+    let message = refusal(restore(&older, "", file).await, 409).await;
     assert!(message.contains("the cluster is at feature level 15"), "{message}");
-    assert_eq!(restore(&older, "?prefix=shop/", file).await.status(), 204);
+}
+
+/// An older member would erase what the restore replaces, and would not pause.
+#[tokio::test]
+async fn partial_restore_waits_for_the_upgrade() {
+    let older = Vault::start(&[("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", "18")]);
+    put(&older, "shop/key", "value").await;
+    let message = refusal(restore(&older, "?prefix=shop/", backup(&older).await).await, 409).await;
+    assert!(message.contains("the cluster is at feature level 18"), "{message}");
 }

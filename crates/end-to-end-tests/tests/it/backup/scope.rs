@@ -26,7 +26,7 @@ async fn restores_only_given_prefix() {
     let after = content(&vault).await;
     for name in ["app/a", "app/b"] {
         let key = format!("/v1/secrets/{name}");
-        assert_eq!(after[&key], before[&key]);
+        assert_eq!(after[&key]["value"]["value"], before[&key]["value"]["value"]);
     }
     assert!(!after.contains_key("/v1/secrets/app/new"));
     assert_eq!(after["/v1/secrets/other"]["value"]["value"], "two");
@@ -169,7 +169,7 @@ async fn restore_resets_rotation_schedules() {
 
     let elsewhere = Vault::start(&[]);
     let planned = preview(&elsewhere, "&prefix=db/").await;
-    assert!(planned["warnings"][0].as_str().unwrap().contains("VAULT_ROTATION_ENABLED=false"), "{planned}");
+    assert!(planned["warnings"][0].as_str().unwrap().contains("lease resume"), "{planned}");
     let planned = preview(&elsewhere, "").await;
     assert!(planned["warnings"][0].as_str().unwrap().contains("lease resume"), "{planned}");
     assert_eq!(restore(&elsewhere, "", file.clone()).await.status(), 204);

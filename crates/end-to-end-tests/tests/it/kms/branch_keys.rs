@@ -381,7 +381,7 @@ async fn conversion_passes_the_versions_of_an_unreachable_provider() {
     let file = backup(&aws.vault).await;
     restart(&mut aws.vault, &[("VAULT_KMS_MODE", "local"), ("VAULT_LOCAL_MASTER_KEY", MASTER_KEY)]);
     rewrap(&aws.vault).await;
-    assert_eq!(restore(&aws.vault, "?prefix=old/", file).await.status(), 204);
+    assert_eq!(restore(&aws.vault, "", file).await.status(), 204);
     aws.create("new", "v").await;
     aws.emulator.close_port();
     restart(&mut aws.vault, &ON);

@@ -34,7 +34,7 @@ fn issue(number: u8, parent: Option<u8>) -> Command {
 }
 
 fn revoke(number: u8) -> Command {
-    Command::RevokeServiceToken(RevokeServiceToken { accessor: accessor(number) })
+    Command::RevokeServiceToken(RevokeServiceToken::new(accessor(number)))
 }
 
 fn restore(number: u8, records: Vec<ContentRecord>) -> Vec<Command> {
@@ -42,7 +42,12 @@ fn restore(number: u8, records: Vec<ContentRecord>) -> Vec<Command> {
     vec![
         Command::BeginRestore(BeginRestore { id, prefix: None, revive_tokens: true, is_exact: None }),
         Command::StageRecords(StageRecords { id, chunk: 0, records }),
-        Command::SwitchRestore(SwitchRestore { id, chunks: 1, caller: TokenFingerprint::of(b"a") }),
+        Command::SwitchRestore(SwitchRestore {
+            id,
+            chunks: 1,
+            caller: TokenFingerprint::of(b"a"),
+            merges_with: None,
+        }),
         Command::SweepRestore(SweepRestore {}),
     ]
 }

@@ -1,5 +1,7 @@
 //! Keeps a restore from reviving a used code or a lost device, and from removing a factor that was enrolled since.
 
+mod logins;
+
 use std::collections::BTreeSet;
 
 use hyperion_vault_core::auth::ClusterSetting;
@@ -10,6 +12,8 @@ use hyperion_vault_core::service_token::TokenMetadata;
 use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
 use hyperion_vault_core::state::{AccessRecord, Rows};
+
+pub use logins::{KeptOut, LiveLogins};
 
 use super::{Config, Factors};
 use crate::access::identity::displaced_name;

@@ -283,7 +283,8 @@ fn newer_mount_stays_whole_or_goes() {
         .run(Command::BeginRestore(BeginRestore { id, prefix: None, revive_tokens: false, is_exact: None }))
         .unwrap();
     vault.run(Command::StageRecords(StageRecords { id, chunk: 0, records: backup })).unwrap();
-    let switched = vault.run(Command::SwitchRestore(SwitchRestore { id, chunks: 1, caller }));
+    let switched =
+        vault.run(Command::SwitchRestore(SwitchRestore { id, chunks: 1, caller, merges_with: None }));
     assert_eq!(switched, Err(Refusal::MountPathTaken("db".to_owned())));
     assert_eq!(displaced_mounts(&vault.visible_rows(), vault.now()).unwrap().len(), 1);
 }
@@ -300,7 +301,7 @@ fn pause_begins_with_its_restore_and_lasts_until_resumed() {
         .unwrap();
     vault.run(pause).unwrap();
     assert!(!is_paused(&vault));
-    vault.run(Command::SwitchRestore(SwitchRestore { id, chunks: 0, caller })).unwrap();
+    vault.run(Command::SwitchRestore(SwitchRestore { id, chunks: 0, caller, merges_with: None })).unwrap();
     vault.run(Command::SweepRestore(SweepRestore {})).unwrap();
     vault.restore(vault.backup(), false, caller).unwrap();
     assert!(is_paused(&vault));

@@ -6,7 +6,7 @@ use crate::state::command::{AbandonRestore, BeginRestore, StageRecords, SweepRes
 use crate::state::content::ContentRecord;
 use crate::state::feature_level::{
     ENGINES_SINCE, HISTORY_SINCE, MOUNTS_SINCE, OPTIONAL_ROTATION_SINCE, PERMISSIONS_SINCE, RESTORE_SINCE,
-    SEALED_ROWS_SINCE,
+    SAFE_DEFAULTS_SINCE, SEALED_ROWS_SINCE,
 };
 use crate::state::sealed::Sealable;
 use crate::state::table::facts::FACTS_SINCE;
@@ -18,7 +18,10 @@ levels! {
         is_exact => since(EXACT_RESTORE_SINCE, is_exact.is_some()),
     }
     StageRecords(RESTORE_SINCE) { id, chunk, records => records.level() }
-    SwitchRestore(RESTORE_SINCE) { id, chunks, caller }
+    SwitchRestore(RESTORE_SINCE) {
+        id, chunks, caller,
+        merges_with => since(SAFE_DEFAULTS_SINCE, merges_with.is_some()),
+    }
     AbandonRestore(RESTORE_SINCE) { id }
     SweepRestore(RESTORE_SINCE) {}
 }

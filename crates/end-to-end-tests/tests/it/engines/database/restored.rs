@@ -155,6 +155,7 @@ async fn a_restored_folder_is_tried_alone_and_a_recovery_tries_everything() {
         post(&vault, "secrets", secret).await;
     }
     let file = backup(&vault).await;
+    vault.expect(Method::PUT, "/v1/secrets/shop/a-hung", json!({"description": "changed"}), 200).await;
     post(&vault, "secrets/shop/own/rotate", NONE).await;
     post(&vault, "secrets/shop/web/rotate", NONE).await;
     assert!(restore(&vault, "?prefix=shop/", file.clone()).await.status().is_success());

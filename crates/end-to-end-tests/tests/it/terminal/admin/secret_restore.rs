@@ -22,12 +22,9 @@ fn restores_one_secret_and_leaves_its_neighbors() {
 
     let preview = admin.ok("restore file --secret shop/db --dry-run");
     assert!(preview.contains("secrets: 0 added, 1 changed, 0 removed\n  ~ shop/db\n"), "{preview}");
-    admin.expect(
-        "restore file --prefix shop/db --dry-run",
-        0,
-        "also replaces or erases shop/db-reports, shop/db2;",
-    );
-    admin.expect("restore file --prefix /pay/shop/db --dry-run", 0, "also replaces or erases pay:shop/db2;");
+    let preview = admin.ok("restore file --prefix /pay/shop/db --dry-run");
+    assert!(preview.contains("secrets: 0 added, 1 changed, 0 removed\n  ~ pay:shop/db\n"), "{preview}");
+    admin.expect("restore file --prefix shop/d --yes", 1, "only whole path segments");
     for mode in ["--dry-run", "--yes"] {
         for name in ["shop/d", "shop/db2", "shop/reused", "/pay/shop/db-reports"] {
             admin.expect(&format!("restore file --secret {name} {mode}"), 1, "no secret with this name");
@@ -43,10 +40,7 @@ fn restores_one_secret_and_leaves_its_neighbors() {
     admin.ok("restore file --secret /pay/shop/db --yes");
     assert_eq!(values(), ["old", "new", "new", "old"]);
     admin.ok("secret get /pay/shop/db2");
-    admin.expect(
-        "restore file --prefix shop/db --yes",
-        0,
-        "also replaces or erases shop/db-reports, shop/db2;",
-    );
-    assert_eq!(values(), ["old"; 4]);
+    admin.ok("restore file --prefix shop/db --yes");
+    assert_eq!(values(), ["old", "new", "old", "old"]);
+    admin.ok("secret get shop/db2");
 }

@@ -1,0 +1,212 @@
+//! Restores the secrets of one folder or mount, or one secret, and erases nothing.
+//!
+//! A secret that both states have gets the backup's value as a new version. A live secret that the backup lacks is
+//! soft-deleted. The preview and the restore compute the same plan, which only the restore stages.
+
+mod merge;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::failpoint::reached;
+use hyperion_vault_app::keys::envelope::Envelopes;
+use hyperion_vault_app::limits::rate_limits::meter;
+use hyperion_vault_app::progress;
+use hyperion_vault_app::state::scan::Scan;
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_cluster::InternalCall;
+use hyperion_vault_core::limits::{MOVED_BYTES_MAX, PREFIX_RESTORE_SECRETS_MAX};
+use hyperion_vault_core::name::{Author, SecretName};
+use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::secret::Secret;
+use hyperion_vault_core::state::command::SwitchRestore;
+use hyperion_vault_core::state::content::ContentRecord;
+use hyperion_vault_core::state::table::restore::RestoreId;
+use hyperion_vault_core::state::table::secrets;
+use hyperion_vault_core::state::{Refusal, Rows};
+
+use self::merge::{BackedUpSecret, Merger};
+use super::check::CheckedBackup;
+use super::grants::open_and_sign;
+use super::plan::{Difference, with_mount_path};
+use super::restore::STAGING;
+use super::{Backups, RestoreRequest};
+
+/// How often a restore is planned while its secrets keep changing.
+const ROUNDS_MAX: usize = 3;
+const CONCURRENT_SECRETS: usize = 8;
+const COMPARING: &str = "comparing secrets";
+
+/// What a partial restore changes.
+pub(super) struct PartialPlan {
+    pub(super) secrets: Difference,
+    records: Vec<ContentRecord>,
+    /// See [`SwitchRestore::merges_with`].
+    merges_with: [u8; 32],
+}
+
+impl Backups {
+    pub(super) async fn restore_part(
+        &self,
+        checked: &CheckedBackup,
+        caller: &Principal,
+        request: &RestoreRequest,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        for round in 0..ROUNDS_MAX {
+            let plan = self.plan_part(checked, request, audit.author()).await?;
+            if round == 0 {
+                audit.record_before_change().await?;
+            }
+            let id = self.new_id();
+            self.begin(id, &checked.verified, request).await?;
+            let switched = self.stage_part(id, checked, plan, caller, audit).await;
+            match self.abandon_on_error(id, switched).await {
+                Err(error) if error == Refusal::CopyIncomplete.into() => {}
+                result => return result,
+            }
+        }
+        Err(AppError::Conflict(
+            "the selected secrets kept changing during the restore, so nothing was restored; stop whatever writes them, and \
+             try again"
+                .to_owned(),
+        ))
+    }
+
+    async fn stage_part(
+        &self,
+        id: RestoreId,
+        checked: &CheckedBackup,
+        plan: PartialPlan,
+        caller: &Principal,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        self.prepare(id, checked).await?;
+        progress::report(STAGING, 0, None);
+        let chunks = self.stage_records(id, 0, plan.records).await?;
+        self.rewind_staged(id, checked.verified.header.time).await?;
+        reached("restore", "staged").await;
+        // Check the environments again. Renames are refused during staging, but one may have been under way when it began.
+        self.refuse_other_environment(&checked.environments, self.is_own(&checked.verified)?)?;
+        let merges_with = Some(plan.merges_with);
+        self.switch(SwitchRestore { id, chunks, caller: caller.fingerprint, merges_with }, audit).await
+    }
+
+    pub(super) async fn plan_part(
+        &self,
+        checked: &CheckedBackup,
+        request: &RestoreRequest,
+        author: Option<Author>,
+    ) -> Result<PartialPlan, AppError> {
+        let dependencies = &self.dependencies;
+        dependencies.replica.barrier().await?;
+        let view = dependencies.replica.view();
+        let keys = Arc::new(checked.readability.branch_keys.provider(dependencies));
+        let merger = Merger {
+            view: &view,
+            uncached: Envelopes::new(keys, Arc::clone(&dependencies.entropy)),
+            envelopes: &self.envelopes,
+            entropy: &*dependencies.entropy,
+            author,
+            retention: self.retention,
+            now: dependencies.replica.now(&view)?,
+        };
+        let own_keys = dependencies.grants.keys_for(InternalCall, &*view)?;
+        let selected =
+            checked.selected.iter().map(|record| open_and_sign(record.clone(), &checked.keys, &own_keys));
+        let backed_up = BackedUpSecret::group(selected.collect::<Result<_, _>>()?);
+        // The values are not disclosed, so they count towards no rate limit.
+        let (mut secrets, records) = meter::scope(None, compare(&merger, backed_up, request)).await?;
+        let Difference { added, changed, removed } = &mut secrets;
+        for name in [added, changed, removed].into_iter().flat_map(|names| &mut names.names) {
+            *name = with_mount_path(name, &*view, &*view)?;
+        }
+        check_size(&records)?;
+        let merges_with = SwitchRestore::digest(&*view, records.iter().filter_map(as_secret))?;
+        Ok(PartialPlan { secrets, records, merges_with })
+    }
+}
+
+/// Returns the changes by qualified name, and the records that make them.
+async fn compare(
+    merger: &Merger<'_>,
+    backed_up: Vec<BackedUpSecret>,
+    request: &RestoreRequest,
+) -> Result<(Difference, Vec<ContentRecord>), AppError> {
+    let live = live_secrets(&**merger.view, request)?;
+    let restored = backed_up.iter().map(|old| &old.secret).filter(|secret| secret.hidden.is_none());
+    let restored = BTreeMap::from_iter(restored.map(|secret| (secret.name.clone(), secret.id)));
+    let mut secrets = Difference::default();
+    let mut records = Vec::new();
+    for secret in live.values().filter(|secret| restored.get(&secret.name) != Some(&secret.id)) {
+        records.extend(merger.delete(secret)?);
+        if !restored.contains_key(&secret.name) {
+            secrets.removed.add(secret.name.as_qualified());
+        }
+    }
+    let mut pairs = Vec::new();
+    for old in backed_up {
+        let name = &old.secret.name;
+        let same = match live.get(&name.visible()) {
+            Some(visible) if visible.id == old.secret.id => Some(visible.clone()),
+            _ => secrets::get(&**merger.view, &name.hidden(old.secret.id.as_bytes()))?,
+        };
+        pairs.push((old, same));
+    }
+    progress::report(COMPARING, 0, Some(pairs.len() as u64));
+    let merges: Vec<_> = pairs.into_iter().map(|(old, same)| merger.restore(old, same)).collect();
+    let mut merged = stream::iter(merges).buffered(CONCURRENT_SECRETS);
+    while let Some(changed) = merged.try_next().await? {
+        progress::advance(COMPARING, 1);
+        for secret in changed.iter().filter_map(as_secret).filter(|secret| secret.hidden.is_none()) {
+            let names =
+                if live.contains_key(&secret.name) { &mut secrets.changed } else { &mut secrets.added };
+            names.add(secret.name.as_qualified());
+        }
+        records.extend(changed);
+    }
+    Ok((secrets, records))
+}
+
+/// Returns the selected live secrets that are not deleted.
+fn live_secrets(rows: &dyn Rows, request: &RestoreRequest) -> Result<BTreeMap<SecretName, Secret>, AppError> {
+    let prefix = request.prefix.as_deref().unwrap_or_default();
+    let page =
+        |last: Option<&Secret>, limit| secrets::page_all(rows, prefix, last.map(|last| &last.name), limit);
+    let mut selected = BTreeMap::new();
+    for secret in Scan::new(page) {
+        let secret = secret?;
+        if secret.hidden.is_none() && request.covers(&secret) {
+            selected.insert(secret.name.clone(), secret);
+        }
+        if selected.len() > PREFIX_RESTORE_SECRETS_MAX {
+            return Err(Refusal::RestorePrefixTooLarge.into());
+        }
+    }
+    Ok(selected)
+}
+
+/// One command applies the plan, and moves the versions of each secret that it deletes.
+fn check_size(records: &[ContentRecord]) -> Result<(), AppError> {
+    let deleted_bytes = records.iter().map(|record| match record {
+        ContentRecord::History(history) if history.name.is_hidden() => history.ciphertext_bytes(),
+        _ => 0,
+    });
+    if records.iter().filter_map(as_secret).count() > PREFIX_RESTORE_SECRETS_MAX
+        || deleted_bytes.sum::<u64>() > MOVED_BYTES_MAX
+    {
+        return Err(AppError::Invalid(format!(
+            "the restore would change more than {PREFIX_RESTORE_SECRETS_MAX} secrets, or delete more than {} MiB; use a \
+             longer prefix to restore in smaller batches",
+            MOVED_BYTES_MAX >> 20
+        )));
+    }
+    Ok(())
+}
+
+pub(super) fn as_secret(record: &ContentRecord) -> Option<&Secret> {
+    let ContentRecord::Secret(secret) = record else { return None };
+    Some(secret)
+}

@@ -1,0 +1,330 @@
+//! Derives the records that a partial restore stages for one secret.
+//!
+//! The history only grows, even beyond the secret's limit, which the next write applies. A version number therefore never
+//! names two values. What a history cannot hold, such as a replaced description, is kept in a deleted copy of the secret.
+
+use std::collections::BTreeMap;
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::keys::envelope::Envelopes;
+use hyperion_vault_app::ports::View;
+use hyperion_vault_core::history::{History, HistorySettings, VersionMetadata};
+use hyperion_vault_core::limits::PAST_VERSIONS_MAX;
+use hyperion_vault_core::name::Author;
+use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_core::secret::{Hidden, Secret, SecretId, SecretKind, Version, VersionNumber};
+use hyperion_vault_core::state::content::{ContentRecord, StoredVersion};
+use hyperion_vault_core::state::table::{kv_mounts, versions};
+use hyperion_vault_core::time::{Seconds, Timestamp};
+use hyperion_vault_crypto::{AssociatedData, SecretPayload};
+
+type Values = BTreeMap<VersionNumber, Version>;
+
+/// A secret as the backup has it.
+pub(super) struct BackedUpSecret {
+    pub(super) secret: Secret,
+    history: Option<History>,
+    values: Values,
+}
+
+impl BackedUpSecret {
+    /// Groups records in the order of a backup. Leaves out unfinished copies.
+    pub(super) fn group(records: Vec<ContentRecord>) -> Vec<BackedUpSecret> {
+        let mut all = Vec::new();
+        for record in records {
+            match (record, all.last_mut()) {
+                (ContentRecord::Secret(secret), _) => {
+                    all.push(BackedUpSecret { secret: *secret, history: None, values: Values::new() });
+                }
+                (ContentRecord::History(history), Some(last)) => last.history = Some(*history),
+                (ContentRecord::Version(stored), Some(last)) => {
+                    drop(last.values.insert(stored.number, stored.version))
+                }
+                _ => {}
+            }
+        }
+        all.retain(|old| old.secret.hidden.is_none() || old.secret.is_deleted());
+        all
+    }
+
+    fn history(&self) -> History {
+        self.history.clone().unwrap_or_else(|| History {
+            name: self.secret.name.clone(),
+            settings: HistorySettings::default(),
+            versions: self
+                .values
+                .iter()
+                .map(|(number, value)| VersionMetadata::from_version(*number, value))
+                .collect(),
+        })
+    }
+}
+
+pub(super) struct Merger<'a> {
+    pub(super) view: &'a View,
+    /// Decrypts live and backed-up versions. A cached data key would hide that a live version has become unreadable.
+    pub(super) uncached: Envelopes,
+    /// Encrypts new versions.
+    pub(super) envelopes: &'a Envelopes,
+    pub(super) entropy: &'a dyn Entropy,
+    pub(super) author: Option<Author>,
+    /// How long a deleted secret can be undeleted.
+    pub(super) retention: Seconds,
+    pub(super) now: Timestamp,
+}
+
+/// The history of a secret while it is merged, and the values that the live secret lacks.
+struct Draft {
+    history: History,
+    values: Values,
+}
+
+impl Merger<'_> {
+    /// Returns the records that soft-delete a live secret.
+    pub(super) fn delete(&self, live: &Secret) -> Result<Vec<ContentRecord>, AppError> {
+        let history = versions::history(&**self.view, live, self.now)?;
+        Ok(Draft { history, values: Values::new() }.into_records(self.deleted(live.clone())))
+    }
+
+    /// Returns the records that bring back a secret, or none if nothing differs. `live` has its ID, and may be deleted.
+    pub(super) async fn restore(
+        &self,
+        old: BackedUpSecret,
+        live: Option<Secret>,
+    ) -> Result<Vec<ContentRecord>, AppError> {
+        match live {
+            None => Ok(records(old.secret.rescheduled(self.now), old.history, old.values)),
+            Some(_) if old.secret.hidden.is_some() => Ok(Vec::new()),
+            Some(live) => self.merge(&old, &live).await,
+        }
+    }
+
+    async fn merge(&self, old: &BackedUpSecret, live: &Secret) -> Result<Vec<ContentRecord>, AppError> {
+        let old_history = old.history();
+        let live_history = versions::history(&**self.view, live, self.now)?;
+        let mut draft = Draft { history: live_history.clone(), values: Values::new() };
+        // A lower limit from the backup would erase versions at the next write.
+        let HistorySettings { versions_max, keep_for, .. } = live_history.settings;
+        draft.history.settings = HistorySettings { versions_max, keep_for, ..old_history.settings.clone() };
+        self.add_lost_versions(old, &old_history, live, &mut draft).await?;
+
+        let same_rotation = old.secret.kind == live.kind && old.secret.target == live.target;
+        let is_settled = live.pending().is_none() && live.fallbacks().is_empty();
+        let wanted = old_history.version(old.secret.current);
+        let live_last = live_history.versions.last().map_or(live.current, |last| last.number);
+        let last = draft.history.versions.last().map_or(live_last, |last| last.number);
+        let current = if last > live_last && last == old.secret.current {
+            // The backup is ahead of the live secret.
+            last
+        } else if last == live_last
+            && (same_rotation || is_settled)
+            && self.has_value(live, &draft, old, wanted).await?
+        {
+            live.current
+        } else {
+            let payload = self.open(&old.secret, old.values.get(&old.secret.current)).await?;
+            self.append(&mut draft, live, last.next(), payload.as_ref(), wanted).await?;
+            last.next()
+        };
+        draft.end_other_versions(live, current, self.now);
+
+        let same_settings = same_rotation
+            && has_same_settings(&old.secret, live)
+            && draft.history.settings == live_history.settings;
+        if same_settings && live.hidden.is_none() && draft.history == live_history && draft.values.is_empty()
+        {
+            return Ok(Vec::new());
+        }
+        let is_replaced = current != live.current;
+        let rotation = live.rotation.clone().filter(|_| same_rotation && !is_replaced);
+        let merged = Secret { current, rotation, updated_at: self.now, ..old.secret.clone() };
+        let mut staged = draft.into_records(merged.rescheduled(self.now));
+        if !same_settings || (is_replaced && self.keeps_no_history(live, &live_history)?) {
+            staged.extend(self.deleted_copy(live, live_history).await?);
+        }
+        Ok(staged)
+    }
+
+    /// Adds the backup's versions that the live secret has lost, or can no longer decrypt.
+    async fn add_lost_versions(
+        &self,
+        old: &BackedUpSecret,
+        old_history: &History,
+        live: &Secret,
+        draft: &mut Draft,
+    ) -> Result<(), AppError> {
+        for metadata in old_history.versions.iter().filter(|version| version.number <= old.secret.current) {
+            let number = metadata.number;
+            let Some(value) = old.values.get(&number) else { continue };
+            match versions::get(&**self.view, &live.name, number)? {
+                None => {
+                    draft.history.versions.retain(|other| other.number != number);
+                    draft.history.versions.push(metadata.clone());
+                }
+                Some(stored)
+                    if stored.sealed != value.sealed
+                        && stored.sealed.nonce == value.sealed.nonce
+                        && draft.history.version(number).is_some()
+                        && self.uncached.open(live, number, &stored.sealed).await.is_err()
+                        && self.uncached.open(live, number, &value.sealed).await.is_ok() => {}
+                Some(_) => continue,
+            }
+            draft.values.insert(number, value.clone());
+        }
+        draft.history.versions.sort_by_key(|version| version.number);
+        Ok(())
+    }
+
+    /// Whether the live current version has the value and the state of the backup's, `wanted`.
+    async fn has_value(
+        &self,
+        live: &Secret,
+        draft: &Draft,
+        old: &BackedUpSecret,
+        wanted: Option<&VersionMetadata>,
+    ) -> Result<bool, AppError> {
+        let stored = match draft.values.get(&live.current) {
+            Some(repaired) => Some(repaired.clone()),
+            None => versions::get(&**self.view, &live.name, live.current)?,
+        };
+        let backed_up = old.values.get(&old.secret.current);
+        let Some((stored, backed_up)) = stored.as_ref().zip(backed_up) else {
+            return Ok(stored.is_none() && backed_up.is_none());
+        };
+        let deleted_at = |version: Option<&VersionMetadata>| version.and_then(|version| version.deleted_at);
+        if deleted_at(draft.history.version(live.current)) != deleted_at(wanted) {
+            return Ok(false);
+        }
+        if live.current == old.secret.current && stored.sealed.nonce == backed_up.sealed.nonce {
+            return Ok(true);
+        }
+        let Ok(current) = self.uncached.open(live, live.current, &stored.sealed).await else {
+            return Ok(false);
+        };
+        let wanted = self.uncached.open(&old.secret, old.secret.current, &backed_up.sealed).await?;
+        let encode = |payload: &SecretPayload| payload.encode().map_err(AppError::internal);
+        Ok(encode(&current)?.expose() == encode(&wanted)?.expose())
+    }
+
+    /// Decrypts the current version of a secret, if it has a value.
+    async fn open(
+        &self,
+        secret: &Secret,
+        value: Option<&Version>,
+    ) -> Result<Option<SecretPayload>, AppError> {
+        let Some(value) = value else { return Ok(None) };
+        self.uncached.open(secret, secret.current, &value.sealed).await.map(Some)
+    }
+
+    /// Adds a version with the state of `source`. Without a payload, it is a destroyed one.
+    async fn append(
+        &self,
+        draft: &mut Draft,
+        secret: &Secret,
+        number: VersionNumber,
+        payload: Option<&SecretPayload>,
+        source: Option<&VersionMetadata>,
+    ) -> Result<(), AppError> {
+        let mut ciphertext_bytes = 0;
+        if let Some(payload) = payload {
+            let aad = AssociatedData { secret_id: &secret.id, name: &secret.name.visible(), version: number };
+            let sealed = self.envelopes.seal(self.view, &aad, payload).await?;
+            ciphertext_bytes = sealed.ciphertext.len() as u64;
+            draft.values.insert(number, Version { sealed, created_at: self.now, expires_at: None });
+        }
+        draft.history.versions.push(VersionMetadata {
+            number,
+            created_at: self.now,
+            author: self.author.clone(),
+            expires_at: None,
+            deleted_at: source.and_then(|source| source.deleted_at),
+            ciphertext_bytes,
+            has_expired: false,
+            is_destroyed: payload.is_none(),
+            deleted_by: source.and_then(|source| source.deleted_by.clone()),
+            is_supplied: source.and_then(|source| source.is_supplied),
+        });
+        Ok(())
+    }
+
+    /// Whether the next write would erase a value that someone has stored.
+    fn keeps_no_history(&self, live: &Secret, history: &History) -> Result<bool, AppError> {
+        let mount = kv_mounts::settings_for(&**self.view, &live.name)?.unwrap_or_default();
+        Ok(live.kind == SecretKind::Manual && history.versions_max(live.kind, &mount).get() == 0)
+    }
+
+    /// Returns a deleted secret with the settings and the current value of `live`.
+    async fn deleted_copy(&self, live: &Secret, history: History) -> Result<Vec<ContentRecord>, AppError> {
+        let mut id = [0; 16];
+        self.entropy.fill(&mut id);
+        let copy = self.deleted(Secret { id: SecretId::from_bytes(id), rotation: None, ..live.clone() });
+        let source = history.version(live.current).cloned();
+        let mut draft = Draft { history: History { versions: Vec::new(), ..history }, values: Values::new() };
+        if source.is_some() {
+            let stored = versions::get(&**self.view, &live.name, live.current)?;
+            // A value that cannot be decrypted must not stop the restore that replaces it. It stays in the history.
+            let payload = self.open(live, stored.as_ref()).await.ok().flatten();
+            self.append(&mut draft, &copy, live.current, payload.as_ref(), source.as_ref()).await?;
+        }
+        Ok(draft.into_records(copy))
+    }
+
+    fn deleted(&self, secret: Secret) -> Secret {
+        let until = self.now.plus(self.retention);
+        let hidden = Hidden { since: self.now, by: self.author.clone(), until, is_copy: false };
+        Secret { name: secret.name.hidden(secret.id.as_bytes()), hidden: Some(hidden), ..secret }
+    }
+}
+
+impl Draft {
+    /// If `current` replaces the live version, ends the grace periods of all others, because the end of one would prune the
+    /// history. Then drops the oldest versions that no history has room for.
+    fn end_other_versions(&mut self, live: &Secret, current: VersionNumber, now: Timestamp) {
+        let versions = &mut self.history.versions;
+        for version in versions.iter_mut().filter(|version| version.number != current) {
+            if current != live.current
+                || (self.values.contains_key(&version.number) && version.number < current)
+            {
+                expire(version, now);
+            }
+        }
+        let past = versions.iter().filter(|version| version.has_expired).map(|version| version.number);
+        let dropped = Vec::from_iter(past.rev().skip(usize::from(PAST_VERSIONS_MAX)));
+        versions.retain(|version| !dropped.contains(&version.number));
+        self.values.retain(|number, _| !dropped.contains(number));
+    }
+
+    fn into_records(self, secret: Secret) -> Vec<ContentRecord> {
+        let Draft { history, values } = self;
+        let secret = Secret {
+            stored_versions: history.versions.iter().filter(|version| !version.is_destroyed).count() as u64,
+            unreadable_from: history.unreadable_from(secret.current),
+            ..secret
+        };
+        let history = History { name: secret.name.clone(), ..history };
+        records(secret, Some(history), values)
+    }
+}
+
+fn expire(version: &mut VersionMetadata, now: Timestamp) {
+    version.expires_at = Some(version.expires_at.map_or(now, |at| at.min(now)));
+    version.has_expired = true;
+}
+
+/// Compares the settings other than the kind and the target.
+fn has_same_settings(one: &Secret, other: &Secret) -> bool {
+    one.description == other.description
+        && one.rotation_interval == other.rotation_interval
+        && one.grace_period == other.grace_period
+        && one.generator == other.generator
+}
+
+fn records(secret: Secret, history: Option<History>, values: Values) -> Vec<ContentRecord> {
+    let name = secret.name.clone();
+    let mut records = vec![ContentRecord::Secret(Box::new(secret))];
+    records.extend(history.map(Box::new).map(ContentRecord::History));
+    for (number, version) in values {
+        records.push(ContentRecord::Version(Box::new(StoredVersion { name: name.clone(), number, version })));
+    }
+    records
+}
