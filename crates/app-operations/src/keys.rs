@@ -4,11 +4,13 @@
 pub mod branch_loader;
 pub mod conversion;
 pub mod early;
+pub mod expiry;
 pub mod kms_probe;
 mod pace;
 pub mod recovery_backfill;
 pub mod replacement;
 pub mod rewrap;
 pub mod sample;
+pub mod share;
 pub mod status;
 pub mod verification;

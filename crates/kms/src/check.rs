@@ -40,18 +40,12 @@ pub struct ProviderCheck {
     pub steps: Vec<CheckStep>,
 }
 
-impl ProviderCheck {
-    async fn of(backend: &dyn Backend, steps: Vec<CheckStep>) -> ProviderCheck {
-        let caller = timeout(STEP_MAX, backend.caller()).await.ok().flatten();
-        ProviderCheck { kind: backend.kind(), caller, steps }
-    }
-}
-
 /// Checks the current backend first, then the others. If there are others, also checks that data keys can be moved to
 /// the current one.
 pub async fn check(ring: &KeyRing) -> Vec<ProviderCheck> {
     let current = &**ring.current();
     let context = EncryptionContext::for_probe();
+    let caller = current.caller().await;
     let (mut steps, generated) = check_round_trip(current, &context).await;
     if let Some(generated) = &generated {
         steps.extend(check_rewrap(current, generated, &context).await);
@@ -62,12 +56,23 @@ pub async fn check(ring: &KeyRing) -> Vec<ProviderCheck> {
             steps.push(check_wrap(current, generated, &context).await);
         }
     }
-    let mut checks = vec![ProviderCheck::of(current, steps).await];
+    let mut checks = vec![ProviderCheck { kind: current.kind(), caller, steps }];
     for other in ring.others() {
-        let (steps, _) = check_round_trip(&**other, &context).await;
-        checks.push(ProviderCheck::of(&**other, steps).await);
+        let caller = other.caller().await;
+        let steps = check_former_key(&**other, &context).await;
+        checks.push(ProviderCheck { kind: other.kind(), caller, steps });
     }
     checks
+}
+
+/// A former key only has to unwrap, so it is asked to wrap only if there is no other way to test that.
+async fn check_former_key(provider: &dyn Backend, context: &EncryptionContext) -> Vec<CheckStep> {
+    if provider.test_unwrap().is_none() {
+        return check_round_trip(provider, context).await.0;
+    }
+    let (tested, took) = step(|| provider.test_unwrap().unwrap_or_else(|| provider.health())).await;
+    let summary = tested.map(|()| "permitted".to_owned());
+    vec![required("unwrap a data key", provider.permission(Operation::Unwrap), summary, took)]
 }
 
 /// Generates and unwraps a data key, and checks that a wrong context is rejected. Stores nothing. If key generation

@@ -9,18 +9,23 @@ mod failure;
 mod key;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use hyperion_vault_cloud::gcp::{self, Credentials};
 use hyperion_vault_core::ports::{Clock, Entropy};
 use hyperion_vault_crypto::{DataKey, EncryptionContext, KEY_BYTES};
+use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
+use tokio::time::Instant;
 
 use self::client::{Call, Client};
 pub use self::key::GcpKey;
-use crate::http::TOKEN_WAIT_MAX;
+use crate::http::identity_of;
 use crate::observe::Operation;
-use crate::provider::{Backend, GeneratedDataKey, KeyProvider, KmsError, ProviderKind, WrappedDataKey};
+use crate::provider::{
+    Backend, GeneratedDataKey, KeyProvider, KmsError, LatestWrap, ProviderKind, WrappedDataKey,
+};
 
 const FORMAT: u8 = 1;
 const TAG_BYTES: usize = 16;
@@ -32,20 +37,33 @@ pub struct GcpConfig {
     /// The base URL of Cloud KMS, without a final slash.
     pub endpoint: String,
     pub credentials: gcp::Config,
+    /// How long after a change of the primary version Google may still encrypt with the previous one.
+    pub rotation_delay: Duration,
 }
 
 /// A key provider backed by one key in Cloud KMS. It calls no other key, whatever a stored ID says.
 pub struct GcpProvider {
     client: Client,
     entropy: Arc<dyn Entropy>,
+    rotation_delay: Duration,
+    /// The stored ID of the version that encrypted last, and since when no other has.
+    latest_version: Mutex<Option<(String, Instant)>>,
 }
 
 impl GcpProvider {
     /// Makes no network requests and reads no file. Errors surface on the first call.
     #[must_use]
     pub fn new(config: GcpConfig, entropy: Arc<dyn Entropy>, clock: Arc<dyn Clock>) -> GcpProvider {
-        let GcpConfig { key, endpoint, credentials } = config;
-        GcpProvider { client: Client::new(key, endpoint, Credentials::new(credentials, clock)), entropy }
+        let GcpConfig { key, endpoint, credentials, rotation_delay } = config;
+        let client = Client::new(key, endpoint, Credentials::new(credentials, clock));
+        GcpProvider { client, entropy, rotation_delay, latest_version: Mutex::default() }
+    }
+
+    fn note_version(&self, key_id: &str) {
+        let mut latest = self.latest_version.lock();
+        if latest.as_ref().is_none_or(|(known, _)| known != key_id) {
+            *latest = Some((key_id.to_owned(), Instant::now()));
+        }
     }
 
     async fn unwrap(
@@ -105,6 +123,23 @@ impl Backend for GcpProvider {
         self.client.key.has_version(key_id)
     }
 
+    /// Only Google can make a ciphertext, so this sends an invalid one. A caller without the permission gets another error.
+    fn test_unwrap(&self) -> Option<BoxFuture<'_, Result<(), KmsError>>> {
+        Some(Box::pin(async {
+            let key = self.client.key.to_string();
+            match self.client.decrypt(&key, &[0; KEY_BYTES], &EncryptionContext::for_probe().encode()).await {
+                Err(KmsError::Tampered { .. }) => Ok(()),
+                result => result.map(drop),
+            }
+        }))
+    }
+
+    fn latest_wrap(&self) -> Option<LatestWrap> {
+        let (key_id, since) = self.latest_version.lock().clone()?;
+        let settles_in = self.rotation_delay.saturating_sub(since.elapsed());
+        Some(LatestWrap { key_id, expires_at: None, rotation_delay: self.rotation_delay, settles_in })
+    }
+
     fn wrap_data_key<'a>(
         &'a self,
         key: &'a DataKey,
@@ -112,6 +147,7 @@ impl Backend for GcpProvider {
     ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
         Box::pin(async move {
             let (key_id, ciphertext) = self.client.encrypt(key.expose(), &context.encode()).await?;
+            self.note_version(&key_id);
             let bytes = [vec![FORMAT], version_tag(key, &key_id), ciphertext].concat();
             Ok(WrappedDataKey { key_id, bytes })
         })
@@ -130,7 +166,7 @@ impl Backend for GcpProvider {
     }
 
     fn caller(&self) -> BoxFuture<'_, Option<String>> {
-        Box::pin(async { Some(self.client.tokens().get(TOKEN_WAIT_MAX).await.ok()?.identity().to_owned()) })
+        Box::pin(identity_of(self.client.tokens()))
     }
 }
 

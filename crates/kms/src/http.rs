@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyperion_vault_cloud::{AccessToken, CredentialError, TokenCache};
+use hyperion_vault_cloud::{AccessToken, CredentialError, FETCH_MAX, TokenCache};
 use hyperion_vault_outbound::{self as outbound, Reply, Route, Settings};
 use reqwest::RequestBuilder;
 
@@ -13,7 +13,7 @@ use crate::resilient::ATTEMPT_MAX;
 const RESPONSE_BYTES_MAX: usize = 64 * 1024;
 const CONNECT_MAX: Duration = Duration::from_secs(1);
 /// Leaves part of an attempt for the call itself.
-pub(crate) const TOKEN_WAIT_MAX: Duration = Duration::from_millis(1_500);
+const TOKEN_WAIT_MAX: Duration = Duration::from_millis(1_500);
 
 pub(crate) fn settings() -> Settings {
     Settings { connect_timeout: CONNECT_MAX, offers_http2: true, ..Settings::new(Some(ATTEMPT_MAX)) }
@@ -22,6 +22,11 @@ pub(crate) fn settings() -> Settings {
 /// Returns a client that never lets a proxy read a bearer token.
 pub(crate) fn cloud_client() -> outbound::Client {
     outbound::Client::new(Settings { route: Route::EnvironmentIfEncrypted, ..settings() })
+}
+
+/// Waits for a token, and returns its identity.
+pub(crate) async fn identity_of(tokens: &TokenCache) -> Option<String> {
+    Some(tokens.get(FETCH_MAX).await.ok()?.identity().to_owned())
 }
 
 /// Sends a request to `url` with an access token, and once more with a new token if that one is rejected. Returns the last

@@ -1,6 +1,7 @@
 //! Key providers, which generate, unwrap and rewrap data keys under a master key.
 //!
-//! There are four backends: [`AwsProvider`], [`Pkcs11Provider`], [`TransitProvider`] and [`LocalProvider`].
+//! The backends are [`AwsProvider`], [`GcpProvider`], [`AzureProvider`], [`Pkcs11Provider`], [`TransitProvider`] and
+//! [`LocalProvider`].
 //! [`RetryingKeyProvider`] adds retries, timeouts and a circuit breaker to one of them. A [`KeyRing`] combines several
 //! and selects one by the stored key ID. [`CachingKeyProvider`] is the outermost layer and caches unwrapped keys.
 //!
@@ -26,7 +27,7 @@ mod transit;
 
 pub use aws::key_name::is_same_key;
 pub use aws::{AwsConfig, AwsProvider};
-pub use azure::{AzureConfig, AzureKey, AzureProvider};
+pub use azure::{AzureConfig, AzureKey, AzureProvider, are_copies};
 pub use cache::{CacheConfig, CacheStats, CachingKeyProvider};
 pub use check::{CheckStep, ProviderCheck, check};
 pub use gcp::{GcpConfig, GcpKey, GcpProvider};
@@ -35,8 +36,8 @@ pub use local::{LocalProvider, MasterKeyError, parse_master_key};
 pub use observe::{CallResult, KmsObserver, Operation};
 pub use pkcs11::{Pkcs11Config, Pkcs11Provider};
 pub use provider::{
-    Backend, CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Outage, ProviderKind, WrappedDataKey,
-    is_same_ignoring_version,
+    Backend, CurrentKey, GeneratedDataKey, KeyProvider, KmsError, LatestWrap, Outage, ProviderKind,
+    WrappedDataKey, is_same_ignoring_version,
 };
 pub use recovery::{
     Identities, IdentitiesError, PRIVATE_KEY_PREFIX, RECIPIENTS_MAX, Recipients, RecipientsError,

@@ -1,6 +1,7 @@
 //! The key provider interface.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use hyperion_vault_core::ports::Entropy;
@@ -87,6 +88,23 @@ pub trait Backend: KeyProvider {
         ProviderKind::of(key_id) == self.kind()
     }
 
+    /// Whether this backend's key may be a restored copy of the key that a stored ID names at another address. Only an
+    /// unwrap can tell.
+    fn may_have_copy(&self, _key_id: &str) -> bool {
+        false
+    }
+
+    /// Tests the permission to unwrap without using the one to wrap. `None` if the KMS allows no such test.
+    fn test_unwrap(&self) -> Option<BoxFuture<'_, Result<(), KmsError>>> {
+        None
+    }
+
+    /// Describes the version that made the latest wrap, if the versions of this KMS expire or change with a delay. Makes no
+    /// call.
+    fn latest_wrap(&self) -> Option<LatestWrap> {
+        None
+    }
+
     /// Wraps an existing data key under the current master key, to move it here from another backend.
     fn wrap_data_key<'a>(
         &'a self,
@@ -122,7 +140,8 @@ pub trait Backend: KeyProvider {
         Box::pin(async {})
     }
 
-    /// Names the identity with which this backend calls the KMS, if it knows.
+    /// Names the identity with which this backend calls the KMS, if it knows. Unlike a call, it waits for a slow source of
+    /// credentials, so a command that makes few attempts begins with it.
     fn caller(&self) -> BoxFuture<'_, Option<String>> {
         Box::pin(async { None })
     }
@@ -306,6 +325,18 @@ pub struct CurrentKey {
     pub rotated_at: Result<Option<Timestamp>, KmsError>,
 }
 
+/// What a backend has learned about the master key's version from wrapping with it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LatestWrap {
+    pub key_id: String,
+    /// When the version stops wrapping.
+    pub expires_at: Option<Timestamp>,
+    /// How long after a rotation the KMS may still wrap with the previous version.
+    pub rotation_delay: Duration,
+    /// The time until this version has made every wrap for a whole `rotation_delay`.
+    pub settles_in: Duration,
+}
+
 /// A key provider error. `detail` is intended for logs and may contain key IDs, but never key material.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KmsError {
@@ -326,6 +357,14 @@ impl KmsError {
         let advice = ProviderKind::of(key_id).setup_advice();
         let detail = format!("master key {key_id} is not configured on this node; {advice}");
         KmsError::Misconfigured { detail }
+    }
+
+    pub(crate) fn with_advice(mut self, advice: &str) -> KmsError {
+        let (KmsError::Unavailable { detail, .. }
+        | KmsError::Misconfigured { detail }
+        | KmsError::Tampered { detail }) = &mut self;
+        detail.extend([". ", advice]);
+        self
     }
 
     /// Describes the failure of an operation that the vault can run without. Its refusal is no misconfiguration.
@@ -434,6 +473,18 @@ impl<P: Backend + ?Sized> Backend for Arc<P> {
 
     fn handles(&self, key_id: &str) -> bool {
         (**self).handles(key_id)
+    }
+
+    fn may_have_copy(&self, key_id: &str) -> bool {
+        (**self).may_have_copy(key_id)
+    }
+
+    fn test_unwrap(&self) -> Option<BoxFuture<'_, Result<(), KmsError>>> {
+        (**self).test_unwrap()
+    }
+
+    fn latest_wrap(&self) -> Option<LatestWrap> {
+        (**self).latest_wrap()
     }
 
     fn wrap_data_key<'a>(

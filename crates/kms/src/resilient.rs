@@ -20,7 +20,8 @@ use crate::circuit::{AttemptOutcome, CallPermit, Circuit, CircuitChange};
 use crate::observe::{CallResult, KmsObserver, Operation};
 use crate::pacer::Pacer;
 use crate::provider::{
-    Backend, CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Outage, ProviderKind, WrappedDataKey,
+    Backend, CurrentKey, GeneratedDataKey, KeyProvider, KmsError, LatestWrap, Outage, ProviderKind,
+    WrappedDataKey,
 };
 use crate::retry;
 
@@ -341,6 +342,18 @@ impl<P: Backend> Backend for RetryingKeyProvider<P> {
 
     fn handles(&self, key_id: &str) -> bool {
         self.provider.handles(key_id)
+    }
+
+    fn may_have_copy(&self, key_id: &str) -> bool {
+        self.provider.may_have_copy(key_id)
+    }
+
+    fn test_unwrap(&self) -> Option<BoxFuture<'_, Result<(), KmsError>>> {
+        self.provider.test_unwrap()
+    }
+
+    fn latest_wrap(&self) -> Option<LatestWrap> {
+        self.provider.latest_wrap()
     }
 
     fn wrap_data_key<'a>(

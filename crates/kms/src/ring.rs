@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use hyperion_vault_crypto::{DataKey, EncryptionContext};
 
 use crate::provider::{
@@ -39,7 +39,9 @@ impl KeyRing {
         if self.current.handles(key_id) {
             return None;
         }
-        self.others.iter().find(|backend| backend.handles(key_id))
+        let copy = || self.others.iter().find(|backend| backend.may_have_copy(key_id));
+        let own = self.others.iter().find(|backend| backend.handles(key_id));
+        own.or_else(|| copy().filter(|_| !self.current.may_have_copy(key_id)))
     }
 
     /// Generates a data key under the master key `key_id`, which can belong to any backend.
@@ -53,9 +55,41 @@ impl KeyRing {
 
     /// Calls [`Backend::renew_credentials`] on every backend.
     pub async fn renew_credentials(&self) {
-        for backend in std::iter::once(&self.current).chain(&self.others) {
+        for backend in self.backends() {
             backend.renew_credentials().await;
         }
+    }
+
+    /// Waits until every backend has its credentials, or has failed to get them. See [`Backend::caller`].
+    pub async fn wait_for_credentials(&self) {
+        join_all(self.backends().map(|backend| backend.caller())).await;
+    }
+
+    fn backends(&self) -> impl Iterator<Item = &Arc<dyn Backend>> {
+        std::iter::once(&self.current).chain(&self.others)
+    }
+
+    /// Unwraps with the backend for `key_id`. If that fails, tries those that may have a restored copy of the key. The
+    /// error is that of the first attempt.
+    async fn unwrap_with<'a, T>(
+        &'a self,
+        key_id: &str,
+        unwrap: impl Fn(&'a dyn Backend) -> BoxFuture<'a, Result<T, KmsError>>,
+    ) -> Result<T, KmsError> {
+        let first = self.backend_for(key_id)?;
+        let error = match unwrap(first).await {
+            Ok(unwrapped) => return Ok(unwrapped),
+            Err(error) => error,
+        };
+        for backend in self.backends() {
+            if backend.may_have_copy(key_id)
+                && !std::ptr::addr_eq(Arc::as_ptr(backend), first)
+                && let Ok(unwrapped) = unwrap(&**backend).await
+            {
+                return Ok(unwrapped);
+            }
+        }
+        Err(error)
     }
 
     /// Fails unless a backend handles the key or the current one is of its kind. A local backend reports a wrong key
@@ -85,7 +119,7 @@ impl KeyProvider for KeyRing {
         wrapped: &'a WrappedDataKey,
         context: &'a EncryptionContext,
     ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
-        Box::pin(async move { self.backend_for(&wrapped.key_id)?.unwrap_data_key(wrapped, context).await })
+        Box::pin(self.unwrap_with(&wrapped.key_id, |backend| backend.unwrap_data_key(wrapped, context)))
     }
 
     fn rewrap_data_key<'a>(
@@ -94,10 +128,10 @@ impl KeyProvider for KeyRing {
         context: &'a EncryptionContext,
     ) -> BoxFuture<'a, Result<WrappedDataKey, KmsError>> {
         Box::pin(async move {
-            match self.other_for(&wrapped.key_id) {
-                Some(other) => wrapped.moved(other, &self.current, context).await,
-                None => self.backend_for(&wrapped.key_id)?.rewrap_data_key(wrapped, context).await,
+            if self.other_for(&wrapped.key_id).is_some() || self.current.may_have_copy(&wrapped.key_id) {
+                return wrapped.moved(self, &self.current, context).await;
             }
+            self.backend_for(&wrapped.key_id)?.rewrap_data_key(wrapped, context).await
         })
     }
 
@@ -106,7 +140,7 @@ impl KeyProvider for KeyRing {
         wrapped: &'a WrappedDataKey,
         context: &'a EncryptionContext,
     ) -> BoxFuture<'a, Result<Option<String>, KmsError>> {
-        Box::pin(async move { self.backend_for(&wrapped.key_id)?.key_material(wrapped, context).await })
+        Box::pin(self.unwrap_with(&wrapped.key_id, |backend| backend.key_material(wrapped, context)))
     }
 
     fn is_rotating(&self) -> BoxFuture<'_, Result<Option<bool>, KmsError>> {

@@ -100,7 +100,9 @@ pub fn run(args: &RecoverArgs) -> anyhow::Result<()> {
     let (source, opened) = open_source(args, &identities, partial.path().parent().unwrap_or(Path::new(".")))?;
     let (input, progress) = with_progress(opened);
     let report = block_on(async {
-        // The input can be read only once, so a probe waits for the name servers. The recovery reports any failure.
+        // The input can be read only once, so wait for the credentials and the name servers first. The recovery reports
+        // any failure.
+        kms.caller().await;
         let probe = EncryptionContext::for_probe();
         let _ = repeat_after_slow_lookup(|| kms.generate_data_key(&probe)).await;
         Ok(recover(input, &identities, &*kms, BufWriter::new(partial.as_file())).await?)

@@ -15,7 +15,7 @@ use super::read_settings;
 /// Test the KMS configuration and permissions.
 ///
 /// Reads the server settings from the environment. Generates and unwraps a data key, checks that unwrapping fails with
-/// the wrong context, and tests rewrapping. Other configured providers are tested too. Nothing is changed or stored. Exits with 0 if the server can run, even if
+/// the wrong context, and tests rewrapping. Former master keys are tested too, at Google Cloud and Azure only for unwrapping. Nothing is changed or stored. Exits with 0 if the server can run, even if
 /// rewrapping is unavailable.
 #[derive(Args)]
 #[command(after_help = "Example:

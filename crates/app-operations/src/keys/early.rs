@@ -15,6 +15,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, stream};
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::jobs::RunsOn;
 use hyperion_vault_app::keys::in_use::{KeyHash, SecretsInUse, Stage};
 use hyperion_vault_app::keys::stored::StoredKey;
 use hyperion_vault_app::state::replica::Replica;
@@ -30,6 +31,7 @@ pub use watcher::KeyChangeWatcher;
 
 use self::queue::{Cause, Queue};
 use super::pace::RateLimit;
+use super::share::BackgroundShare;
 
 const CALLS_PER_SEC_MAX: u32 = 200;
 const CONCURRENT_CALLS_MAX: usize = 8;
@@ -55,6 +57,7 @@ pub struct EarlyUnwrapper {
     in_use: Arc<SecretsInUse>,
     queue: Queue,
     rate: RateLimit,
+    share: Option<Arc<BackgroundShare>>,
     refused_at: Mutex<Option<Instant>>,
     unwrapped: AtomicU64,
     failed: AtomicU64,
@@ -79,10 +82,16 @@ impl EarlyUnwrapper {
             in_use: Arc::new(SecretsInUse::new(config.ttl, entries_max)),
             queue: Queue::new(entries_max),
             rate: RateLimit::new(Some(CALLS_PER_SEC_MAX)),
+            share: None,
             refused_at: Mutex::default(),
             unwrapped: AtomicU64::new(0),
             failed: AtomicU64::new(0),
         })
+    }
+
+    #[must_use]
+    pub fn with_share(self, share: Arc<BackgroundShare>) -> EarlyUnwrapper {
+        EarlyUnwrapper { share: Some(share), ..self }
     }
 
     /// Returns the list in which reads must be recorded.
@@ -142,6 +151,9 @@ impl EarlyUnwrapper {
     async fn unwrap_key(&self, name: &SecretName, NewKey { stage, hash, stored }: NewKey) {
         // Record the key before the call, so that it isn't queued again while the call runs.
         self.in_use.set_key(name, stage, Some(hash));
+        if let Some(share) = &self.share {
+            share.before_unwrap(&stored.wrapped, RunsOn::EveryNode).await;
+        }
         let error = match self.cache.unwrap_early(&stored.wrapped, &stored.context).await {
             Ok(has_called) => {
                 self.unwrapped.fetch_add(u64::from(has_called), Ordering::Relaxed);

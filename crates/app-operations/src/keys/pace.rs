@@ -29,15 +29,21 @@ impl RateLimit {
 
     /// Waits for the next slot. If cancelled, the slot goes unused.
     pub(super) async fn next_slot(&self) {
-        if !self.interval.is_zero() {
-            sleep_until(self.reserve_slot()).await;
+        self.next_slots(1).await;
+    }
+
+    /// Takes `count` consecutive slots, and waits for the first.
+    pub(super) async fn next_slots(&self, count: u32) {
+        let length = self.interval.saturating_mul(count);
+        if !length.is_zero() {
+            sleep_until(self.reserve(length)).await;
         }
     }
 
-    fn reserve_slot(&self) -> Instant {
+    fn reserve(&self, length: Duration) -> Instant {
         let mut next = self.next.lock();
         let next_slot = Instant::now().max(*next);
-        *next = next_slot + self.interval;
+        *next = next_slot + length;
         next_slot
     }
 }

@@ -23,7 +23,7 @@ use hyperion_vault_core::state::command::RequestCompaction;
 use hyperion_vault_core::state::table::compaction::{self, COMPACTION_SINCE};
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::wrap::KeyVersion;
-use hyperion_vault_kms::{EncryptionContext, KeyProvider};
+use hyperion_vault_kms::{EncryptionContext, KeyProvider, KeyRing};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
@@ -41,6 +41,7 @@ pub struct VerifierDependencies {
     pub replica: Arc<Replica>,
     /// Must not cache data keys, because a cached key would pass the test without a KMS call.
     pub keys: Arc<BranchKeyProvider>,
+    pub ring: Arc<KeyRing>,
     pub peers: Arc<dyn Peers>,
     pub sample: Arc<KeySample>,
     pub backups: Arc<Backups>,

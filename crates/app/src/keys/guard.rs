@@ -13,8 +13,8 @@ use hyperion_vault_core::state::table::{branch_keys, meta, rewrap, wraps};
 use hyperion_vault_core::state::{Rows, StateFault};
 use hyperion_vault_crypto::{DataKey, EncryptionContext};
 use hyperion_vault_kms::{
-    Backend, CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Operation, ProviderKind, WrappedDataKey,
-    is_same_key,
+    Backend, CurrentKey, GeneratedDataKey, KeyProvider, KmsError, LatestWrap, Operation, ProviderKind,
+    WrappedDataKey, is_same_key,
 };
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -236,6 +236,18 @@ impl Backend for GuardedBackend {
 
     fn handles(&self, key_id: &str) -> bool {
         self.backend.handles(key_id)
+    }
+
+    fn may_have_copy(&self, key_id: &str) -> bool {
+        self.backend.may_have_copy(key_id)
+    }
+
+    fn test_unwrap(&self) -> Option<BoxFuture<'_, Result<(), KmsError>>> {
+        self.backend.test_unwrap()
+    }
+
+    fn latest_wrap(&self) -> Option<LatestWrap> {
+        self.backend.latest_wrap()
     }
 
     fn wrap_data_key<'a>(

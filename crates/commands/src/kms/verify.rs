@@ -19,7 +19,8 @@ const POLL_MAX: Duration = Duration::from_secs(2);
 /// Unwrap every stored key on every node, and show which master key versions are safe to retire.
 ///
 /// Bypasses the key cache, so each node makes one KMS call per stored version. If a master key version has fallen out
-/// of use, each node also erases it from its log, snapshot and state file. Exits with 1 if a node is not verified.
+/// of use, each node also erases it from its log, snapshot and state file. Exits with 1 if a node is not verified,
+/// or if anything else leaves the result incomplete.
 #[derive(Args)]
 #[command(after_help = "Example: hyperion-vault kms verify")]
 pub struct VerifyArgs {
@@ -43,8 +44,13 @@ pub fn run(VerifyArgs { compact, format, remote }: &VerifyArgs) -> anyhow::Resul
     if !report.verified {
         bail!("not every node is verified, so keep all master keys and their versions");
     }
-    if *compact && !report.blockers.is_empty() {
-        bail!("the compaction is not confirmed; resolve what blocks it, and verify again");
+    if !report.blockers.is_empty() {
+        let task =
+            if *compact { "the compaction is not confirmed" } else { "the verification is incomplete" };
+        bail!(
+            "{task}, so retire nothing until a later one succeeds: {}",
+            printable(&report.blockers.join("; "))
+        );
     }
     Ok(())
 }

@@ -26,7 +26,7 @@ impl Topic {
             | (_, "not_checked", _)
             | (Topic::Cluster, "commits_failing" | "time_ahead" | "settings_differ" | "two_voters", _)
             | (Topic::Cluster, _, "node")
-            | (Topic::Keys, "kms_unusable" | "kms_throttled" | "key_unreadable", _)
+            | (Topic::Keys, "kms_unusable" | "kms_throttled" | "key_unreadable" | "master_key_expiring", _)
             | (Topic::Keys, "compaction_failing" | "recovery_incomplete" | "rewrap_unknown", _)
             | (
                 Topic::Leases,

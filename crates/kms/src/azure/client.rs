@@ -1,4 +1,4 @@
-//! The three calls that the provider makes to Key Vault or Managed HSM.
+//! The calls that the provider makes to Key Vault or Managed HSM.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,8 +9,8 @@ use hyperion_vault_cloud::azure::{Credentials, Identity};
 use hyperion_vault_cloud::{AccessToken, TokenCache};
 use hyperion_vault_outbound::{self as outbound, Reply};
 use parking_lot::Mutex;
-use reqwest::Method;
 use reqwest::header::{ACCEPT, RETRY_AFTER};
+use reqwest::{Method, Url};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -19,17 +19,21 @@ use zeroize::Zeroizing;
 
 use super::key::AzureKey;
 use super::refusal;
+use super::versions::Attributes;
 use crate::http::{cloud_client, outage_of, send_with_token};
 use crate::provider::{KmsError, Outage};
 
 const API_VERSION: &str = "7.4";
 /// Azure counts calls over 10 s. A longer `Retry-After` must not stop the vault for good.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// A page has up to 25 versions, and Azure advises against more than 500.
+const PAGES_MAX: usize = 40;
 
 #[derive(Clone, Copy)]
 pub(super) enum Call {
     GetNewest,
     Get,
+    List,
     Sign,
     Unwrap,
 }
@@ -39,6 +43,7 @@ impl Call {
     pub(super) fn permission(self) -> &'static str {
         match self {
             Call::GetNewest | Call::Get => "get",
+            Call::List => "list",
             Call::Sign => "sign",
             Call::Unwrap => "unwrapKey",
         }
@@ -46,8 +51,24 @@ impl Call {
 }
 
 #[derive(Deserialize)]
-struct KeyBundle {
-    key: JsonWebKey,
+pub(super) struct KeyBundle {
+    pub(super) key: JsonWebKey,
+    #[serde(default)]
+    pub(super) attributes: Attributes,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct KeyListResult {
+    value: Vec<KeyItem>,
+    next_link: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct KeyItem {
+    pub(super) kid: String,
+    #[serde(default)]
+    pub(super) attributes: Attributes,
 }
 
 #[derive(Deserialize)]
@@ -63,6 +84,14 @@ pub(super) struct JsonWebKey {
 #[derive(Deserialize)]
 struct KeyOperationResult {
     value: String,
+}
+
+/// What a call sends besides its path.
+#[derive(Clone, Copy)]
+enum Input<'a> {
+    None,
+    Query(&'a str),
+    Body(&'a Value),
 }
 
 pub(super) struct Client {
@@ -88,12 +117,28 @@ impl Client {
     }
 
     /// Returns the public part of a version, or of the newest one.
-    pub(super) async fn get(&self, version: Option<&str>) -> Result<JsonWebKey, KmsError> {
-        let bundle: KeyBundle = match version {
-            Some(version) => self.call(Call::Get, &format!("{}/{version}", self.key_url), None).await?,
-            None => self.call(Call::GetNewest, &self.key_url, None).await?,
-        };
-        Ok(bundle.key)
+    pub(super) async fn get(&self, version: Option<&str>) -> Result<KeyBundle, KmsError> {
+        match version {
+            Some(version) => self.call(Call::Get, &format!("{}/{version}", self.key_url), Input::None).await,
+            None => self.call(Call::GetNewest, &self.key_url, Input::None).await,
+        }
+    }
+
+    /// Returns all versions, in no order.
+    pub(super) async fn list(&self) -> Result<Vec<KeyItem>, KmsError> {
+        let mut versions = Vec::new();
+        let mut link: Option<Url> = None;
+        for _ in 0..PAGES_MAX {
+            // The host and path of a link are ignored, so that the token goes nowhere else.
+            let input = link.as_ref().and_then(Url::query).map_or(Input::None, Input::Query);
+            let page: KeyListResult = self.call(Call::List, &self.key_url, input).await?;
+            versions.extend(page.value);
+            link = page.next_link.and_then(|link| Url::parse(&link).ok());
+            if link.is_none() {
+                break;
+            }
+        }
+        Ok(versions)
     }
 
     pub(super) async fn sign(&self, version: &str, digest: &[u8]) -> Result<Zeroizing<Vec<u8>>, KmsError> {
@@ -117,7 +162,7 @@ impl Client {
     ) -> Result<Zeroizing<Vec<u8>>, KmsError> {
         let url = format!("{}/{version}", self.key_url);
         let body = json!({"alg": algorithm, "value": URL_SAFE_NO_PAD.encode(value)});
-        let result: KeyOperationResult = self.call(call, &url, Some(&body)).await?;
+        let result: KeyOperationResult = self.call(call, &url, Input::Body(&body)).await?;
         decode(&Zeroizing::new(result.value)).ok_or_else(|| faulty(&url, "the result is not base64url"))
     }
 
@@ -125,12 +170,12 @@ impl Client {
         &self,
         call: Call,
         url: &str,
-        body: Option<&Value>,
+        input: Input<'_>,
     ) -> Result<T, KmsError> {
         if self.paused_until.lock().is_some_and(|until| Instant::now() < until) {
             return Err(throttled(url));
         }
-        let (reply, token) = self.send(call, url, body).await?;
+        let (reply, token) = self.send(call, url, input).await?;
         if reply.status == 200 {
             return serde_json::from_slice(&reply.body).map_err(|_| faulty(url, "the response is invalid"));
         }
@@ -152,19 +197,23 @@ impl Client {
         &self,
         call: Call,
         url: &str,
-        body: Option<&Value>,
+        input: Input<'_>,
     ) -> Result<(Reply, Arc<AccessToken>), KmsError> {
         let (method, action) = match call {
             Call::GetNewest | Call::Get => (Method::GET, ""),
+            Call::List => (Method::GET, "/versions"),
             Call::Sign => (Method::POST, "/sign"),
             Call::Unwrap => (Method::POST, "/unwrapkey"),
         };
         let request = || {
-            let url = format!("{url}{action}?api-version={API_VERSION}");
+            let url = match input {
+                Input::Query(query) => format!("{url}{action}?{query}"),
+                Input::None | Input::Body(_) => format!("{url}{action}?api-version={API_VERSION}"),
+            };
             let request = self.http.request(method.clone(), &url)?.header(ACCEPT, "application/json");
-            Ok(match body {
-                Some(body) => request.json(body),
-                None => request,
+            Ok(match input {
+                Input::Body(body) => request.json(body),
+                Input::None | Input::Query(_) => request,
             })
         };
         send_with_token(&self.http, self.tokens(), url, request).await

@@ -76,6 +76,16 @@ impl AzureKey {
         format!("{KEY_ID_PREFIX}{}/{version}", self.url)
     }
 
+    /// Parses a stored ID of a key with this name, at this or any other address. Returns that key and the version.
+    pub(super) fn namesake_in<'a>(&self, key_id: &'a str) -> Option<(AzureKey, &'a str)> {
+        let (key, version) = parse_id(key_id)?;
+        (key.name() == self.name()).then_some((key, version))
+    }
+
+    fn name(&self) -> Option<&str> {
+        self.url.rsplit('/').next()
+    }
+
     /// Returns the version in a stored ID, if it is one of this key.
     pub(super) fn version_in<'a>(&self, key_id: &'a str) -> Option<&'a str> {
         let version = key_id.strip_prefix(KEY_ID_PREFIX)?.strip_prefix(&self.url)?.strip_prefix('/')?;
@@ -83,12 +93,26 @@ impl AzureKey {
     }
 }
 
+/// Returns whether two stored IDs name one version of an Azure key, possibly at two addresses. Azure's restore keeps the
+/// key's name and the IDs of its versions, which are random.
+#[must_use]
+pub fn are_copies(one: &str, other: &str) -> bool {
+    let copy_of =
+        |(key, version): (AzureKey, &str)| key.namesake_in(other).map(|(_, found)| found == version);
+    parse_id(one).and_then(copy_of).unwrap_or(false)
+}
+
+fn parse_id(key_id: &str) -> Option<(AzureKey, &str)> {
+    let key = AzureKey::parse(key_id).ok()?;
+    let version = key.version_in(key_id)?;
+    Some((key, version))
+}
+
 /// Returns the host without the vault's name. Another host therefore never gets a token that Azure would accept.
 fn service_domain(url: &Url) -> Option<&str> {
     match url.scheme() {
         "http" | "https" if is_loopback(url) => Some(LOOPBACK_AUDIENCE_DOMAIN),
-        // Azure serves only port 443. A forwarded port would give a key a second name, under which `kms verify` would call
-        // the version in use safe to disable.
+        // Azure serves only port 443.
         "https" if url.port().is_some() => None,
         "https" => Some(url.domain().filter(|host| host.split('.').all(is_name))?.split_once('.')?.1),
         _ => None,

@@ -37,11 +37,16 @@ pub(super) fn explain(reply: &Reply, call: Call, url: &str, identity: &str) -> S
             Call::GetNewest => {
                 format!("the newest version of {url} is disabled; enable it, or rotate the key")
             }
-            Call::Get | Call::Sign | Call::Unwrap => format!("the key version {url} is disabled; enable it"),
+            Call::Get | Call::List | Call::Sign | Call::Unwrap => {
+                format!("the key version {url} is disabled; enable it")
+            }
         },
         (_, "KeyExpired") => format!("the key version {url} has expired; rotate the key"),
         (_, "KeyNotYetValid") => {
-            format!("the key version {url} is not active yet; change its activation date")
+            format!(
+                "the key version {url} is not active yet, and no other active version is known; change its activation \
+                 date, or grant the permission list"
+            )
         }
         (_, "KeyOperationForbidden") => format!(
             "the key version {url} does not permit the operation {operation}; check its permitted operations and its dates"
@@ -67,7 +72,7 @@ pub(super) fn explain(reply: &Reply, call: Call, url: &str, identity: &str) -> S
 
 fn grant(call: Call, code: &str) -> String {
     let action = match call {
-        Call::GetNewest | Call::Get => "read",
+        Call::GetNewest | Call::Get | Call::List => "read",
         Call::Sign => "sign/action",
         Call::Unwrap => "unwrap/action",
     };

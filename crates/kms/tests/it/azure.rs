@@ -15,6 +15,7 @@ pub(crate) fn provider_as(azure: &Azure, key: &str, identity: Identity) -> Azure
     AzureProvider::new(
         AzureConfig { key: AzureKey::parse(&azure.key_url(key)).unwrap(), identity },
         entropy(),
+        azure.clock(),
     )
 }
 
@@ -26,11 +27,11 @@ pub(crate) fn provider(azure: &Azure, key: &str) -> AzureProvider {
     )
 }
 
-async fn wrap(provider: &AzureProvider) -> Result<WrappedDataKey, KmsError> {
+pub(crate) async fn wrap(provider: &AzureProvider) -> Result<WrappedDataKey, KmsError> {
     provider.wrap_data_key(&DataKey::from_bytes(&[7; 32]), &context("a", 1)).await
 }
 
-async fn unwrap(provider: &AzureProvider, wrapped: &WrappedDataKey) -> Result<(), KmsError> {
+pub(crate) async fn unwrap(provider: &impl KeyProvider, wrapped: &WrappedDataKey) -> Result<(), KmsError> {
     provider.unwrap_data_key(wrapped, &context("a", 1)).await.map(|key| assert_eq!(key.expose(), &[7; 32]))
 }
 
@@ -134,10 +135,8 @@ async fn a_stored_key_id_chooses_no_other_key_host_or_path() {
     azure.create_key("master2", "RSA");
     let keys = provider(&azure, KEY);
     let own = wrap(&keys).await.unwrap();
-    let mut foreign = vec![
-        wrap(&provider(&azure, "master2")).await.unwrap(),
-        wrap(&provider(&elsewhere, KEY)).await.unwrap(),
-    ];
+    let mut foreign = vec![wrap(&provider(&azure, "master2")).await.unwrap()];
+    let of_namesake = wrap(&provider(&elsewhere, KEY)).await.unwrap();
     for end in ["", "/", "/..", &format!("/../master2/{VERSION}"), &format!("/{VERSION}?")] {
         foreign.push(WrappedDataKey { key_id: format!("azure:{}{end}", azure.key_url(KEY)), ..own.clone() });
     }
@@ -147,6 +146,9 @@ async fn a_stored_key_id_chooses_no_other_key_host_or_path() {
         expect_refusal(unwrap(&keys, &wrapped).await, &["VAULT_AZURE_PREVIOUS_KEYS"]);
     }
     assert_eq!([azure.count("/"), elsewhere.count("/")], before);
+    expect_refusal(unwrap(&keys, &of_namesake).await, &["does not exist", "VAULT_AZURE_PREVIOUS_KEYS"]);
+    assert!(!keys.handles(&of_namesake.key_id));
+    assert_eq!(elsewhere.count("/"), before[1]);
 }
 
 #[tokio::test]
@@ -216,7 +218,7 @@ async fn the_state_of_a_key_is_explained_until_it_is_repaired() {
     expect_refusal(unwrap(&keys, &wrapped).await, &[&version, "same name cannot replace it"]);
     azure.state().keys.insert(KEY.to_owned(), deleted);
 
-    azure.change_version(KEY, &version, |version| version.is_expired = true);
+    azure.change_version(KEY, &version, |version| version.expire_in(-60));
     expect_refusal(wrap(&keys).await, &[&version, "has expired; rotate the key"]);
     unwrap(&provider(&azure, KEY), &wrapped).await.unwrap();
     azure.rotate(KEY);
@@ -227,7 +229,7 @@ async fn the_state_of_a_key_is_explained_until_it_is_repaired() {
 async fn a_refusal_without_a_known_code_is_not_blamed_on_a_permission() {
     let azure = Azure::start();
     let version = azure.newest_version(KEY);
-    azure.change_version(KEY, &version, |version| version.is_expired = true);
+    azure.change_version(KEY, &version, |version| version.expire_in(-60));
     azure.state().has_inner_codes = false;
     let parts = [version.as_str(), "within its dates", "not allowed on an expired key"];
     let detail = expect_refusal(wrap(&provider(&azure, KEY)).await, &parts);

@@ -15,7 +15,12 @@ pub(crate) const FRAME_BYTES: usize = 17;
 
 pub(crate) fn config(google: &Google, key: &str) -> GcpConfig {
     let credentials = Config { metadata_host: Some(google.host()), ..Config::default() };
-    GcpConfig { key: GcpKey::parse(key).unwrap(), endpoint: google.url(), credentials }
+    GcpConfig {
+        key: GcpKey::parse(key).unwrap(),
+        endpoint: google.url(),
+        credentials,
+        rotation_delay: std::time::Duration::from_secs(100),
+    }
 }
 
 pub(crate) fn provider(google: &Google, key: &str) -> GcpProvider {
@@ -195,4 +200,34 @@ async fn throttling_differs_from_an_outage() {
         google.fail_kms(Some(status));
         assert_eq!(outage(wrap(&keys).await), expected);
     }
+}
+
+#[tokio::test]
+async fn a_former_key_needs_only_the_permission_to_decrypt() {
+    let google = Google::start();
+    let keys = provider(&google, KEY);
+    google.grant(KEY, &gcp::PERMISSIONS[1..]);
+    keys.test_unwrap().unwrap().await.unwrap();
+    google.grant(KEY, &gcp::PERMISSIONS[..1]);
+    expect_refusal(keys.test_unwrap().unwrap().await, &["useToDecrypt"]);
+}
+
+#[tokio::test]
+async fn each_answer_from_another_version_restarts_the_wait_for_a_rotation() {
+    let google = Google::start();
+    let keys = provider(&google, KEY);
+    let is_settled_after = async |secs| {
+        keys.health().await.unwrap();
+        crate::azure::let_pass(secs).await;
+        keys.health().await.unwrap();
+        keys.latest_wrap().unwrap().settles_in.is_zero()
+    };
+    assert!(is_settled_after(100).await);
+    google.rotate(KEY);
+    assert!(!is_settled_after(60).await);
+    google.lag_behind(KEY, Some(1));
+    assert!(!is_settled_after(0).await);
+    google.lag_behind(KEY, None);
+    assert!(!is_settled_after(60).await);
+    assert!(is_settled_after(40).await);
 }

@@ -11,6 +11,7 @@ mod aws_failover;
 mod aws_provider;
 mod aws_regions;
 mod azure;
+mod azure_lifecycle;
 mod azure_logins;
 mod azure_sdk;
 mod cache;

@@ -6,6 +6,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use hyperion_vault_app::jobs::RunsOn;
 use hyperion_vault_app::keys::branch::BranchKeyProvider;
 use hyperion_vault_app::keys::envelope::Envelopes;
 use hyperion_vault_app::keys::error_log::LoggingKeyProvider;
@@ -18,6 +19,7 @@ use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_app_operations::keys::early::EarlyUnwrapper;
 use hyperion_vault_app_operations::keys::rewrap::polls::RotationPolls;
 use hyperion_vault_app_operations::keys::sample::KeySample;
+use hyperion_vault_app_operations::keys::share::BackgroundShare;
 use hyperion_vault_app_operations::keys::verification::{KeyVerifier, VerifierDependencies};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_dns::repeat_after_slow_lookup;
@@ -50,8 +52,11 @@ pub(super) struct KeyManagement {
     pub(super) ring: Arc<KeyRing>,
     /// Unwraps any stored key through the cache.
     pub(super) for_requests: Arc<BranchKeyProvider>,
-    /// Unwraps any stored key, and caches only the branch keys.
-    pub(super) for_scans: Arc<BranchKeyProvider>,
+    /// For the background work of every node. Unwraps any stored key, and caches only the branch keys.
+    for_scans: Arc<BranchKeyProvider>,
+    /// The same, for the leader's passes.
+    pub(super) for_passes: Arc<BranchKeyProvider>,
+    pub(super) for_rewrapping: Arc<dyn KeyProvider>,
     pub(super) uses_branch_keys: bool,
     pub(super) cache_ttl: Duration,
     /// `None` if no key is unwrapped early.
@@ -76,23 +81,26 @@ impl KeyManagement {
         let ring = key_ring(settings, entropy, Some(observer));
         let guard = |backend: &Arc<dyn Backend>| guarded(Arc::clone(backend), replica);
         let ring = Arc::new(KeyRing::new(guard(ring.current()), ring.others().iter().map(guard).collect()));
+        let share = Arc::new(BackgroundShare::new(ring.current().kind(), Arc::clone(&peers)));
         let key_move = KeyMove::new(Arc::clone(replica), Arc::clone(&ring), peers);
         let recipients = settings.recovery_recipients.take();
         let cached = Arc::new(cached(Arc::clone(&ring), settings));
         let with_branch_keys = |direct| {
             Arc::new(BranchKeyProvider::new(Arc::clone(replica), direct, Arc::clone(&cached) as Arc<_>))
         };
-        let for_scans = with_branch_keys(Arc::clone(&ring) as Arc<_>);
+        let for_scans = with_branch_keys(share.limit(Arc::clone(&ring) as Arc<_>, RunsOn::EveryNode));
         // A local master key is neither slow nor ever unavailable.
         let is_remote = |backend: &Arc<dyn Backend>| backend.kind() != ProviderKind::Local;
         let early = EarlyUnwrapper::new(Arc::clone(replica), Arc::clone(cached.provider())).filter(|_| {
             settings.unwraps_early && (is_remote(ring.current()) || ring.others().iter().any(is_remote))
         });
         KeyManagement {
-            early: early.map(Arc::new),
+            early: early.map(|early| Arc::new(early.with_share(Arc::clone(&share)))),
             sample: Arc::new(KeySample::new(Arc::clone(replica), Arc::clone(&for_scans) as Arc<_>)),
             for_requests: with_branch_keys(Arc::clone(&cached) as Arc<_>),
             for_scans,
+            for_passes: with_branch_keys(share.limit(Arc::clone(&ring) as Arc<_>, RunsOn::Leader)),
+            for_rewrapping: share.limit(Arc::clone(&cached) as Arc<_>, RunsOn::Leader),
             rotation_polls: Arc::default(),
             uses_branch_keys: settings.uses_branch_keys,
             cache_ttl: Duration::from_secs(settings.data_key_cache_ttl.get()),
@@ -138,6 +146,7 @@ impl Components {
                 node_id: self.node.node_id(),
                 replica: Arc::clone(&self.replica),
                 keys: Arc::clone(&self.keys.for_scans),
+                ring: Arc::clone(&self.keys.ring),
                 peers: Arc::new(RaftPeers(Arc::clone(&self.node))),
                 sample: Arc::clone(&self.keys.sample),
                 backups: Arc::clone(&self.backups),
@@ -179,7 +188,7 @@ impl Layers<'_> {
         let entropy = Arc::clone(self.entropy);
         let backend: Arc<dyn Backend> = match provider {
             Provider::Aws(config) => Arc::new(AwsProvider::new(config)),
-            Provider::Azure(config) => Arc::new(AzureProvider::new(*config, entropy)),
+            Provider::Azure(config) => Arc::new(AzureProvider::new(*config, entropy, Arc::new(SystemClock))),
             Provider::Gcp(config) => Arc::new(GcpProvider::new(config, entropy, Arc::new(SystemClock))),
             Provider::Pkcs11(config) => Arc::new(Pkcs11Provider::new(config, entropy)),
             Provider::Transit(config) => {
@@ -208,7 +217,8 @@ pub async fn check_keys(mut keys: config::Keys) -> Vec<ProviderCheck> {
 /// Fails if the key cannot be read. No other provider is called.
 pub async fn has_low_call_limit(keys: config::Keys) -> Result<bool, KmsError> {
     let Provider::Azure(config) = keys.current else { return Ok(false) };
-    let provider = AzureProvider::new(*config, os_entropy());
+    let provider = AzureProvider::new(*config, os_entropy(), Arc::new(SystemClock));
+    provider.caller().await;
     repeat_after_slow_lookup(|| provider.is_hsm_protected()).await
 }
 
@@ -224,6 +234,7 @@ pub fn current_provider(mut keys: config::Keys) -> Arc<dyn Backend> {
 /// Fails if the state or integrity key cannot be opened, or the recovery file cannot be written.
 pub async fn recover_admin(mut settings: Settings) -> Result<Zeroizing<String>, RecoveryError> {
     let keys = key_ring(&mut settings.keys, &os_entropy(), None);
+    keys.wait_for_credentials().await;
     let request = || request_admin_recovery(&settings.storage.state_file, &keys, &OsEntropy);
     repeat_after_slow_lookup(request).await
 }

@@ -216,7 +216,7 @@ impl Components {
         workers.run(KeyUpkeep::new(self.key_replacement(), stop.clone()));
         workers.run(Rewrap {
             replica: Arc::clone(&self.replica),
-            keys: Arc::clone(&self.keys.cached) as Arc<_>,
+            keys: Arc::clone(&self.keys.for_rewrapping),
             key_move: self.keys.key_move.clone(),
             audit_log: Arc::clone(&self.audit_log),
             metrics: Arc::clone(&self.metrics),
@@ -229,7 +229,7 @@ impl Components {
         workers.run_shared(Arc::clone(&self.keys.sample) as _);
         workers.run(KeyConversion {
             replica: Arc::clone(&self.replica),
-            envelopes: self.keys.envelopes(&self.keys.for_scans, &self.entropy),
+            envelopes: self.keys.envelopes(&self.keys.for_passes, &self.entropy),
             audit_log: Arc::clone(&self.audit_log),
             request_ids: self.request_ids.clone(),
             versions_per_sec_max: settings.rewrap.versions_per_sec_max,
@@ -246,7 +246,7 @@ impl Components {
         if let Some(recovery) = &self.keys.recovery {
             workers.run(RecoveryBackfill {
                 replica: Arc::clone(&self.replica),
-                keys: Arc::clone(&self.keys.for_scans) as Arc<_>,
+                keys: Arc::clone(&self.keys.for_passes) as Arc<_>,
                 recovery: Arc::clone(recovery),
                 audit_log: Arc::clone(&self.audit_log),
                 request_ids: self.request_ids.clone(),

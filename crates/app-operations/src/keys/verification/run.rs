@@ -9,14 +9,18 @@ use futures::{StreamExt, stream};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::keys::stored::{KeyPages, StoredKey, key_version};
 use hyperion_vault_core::state::table::branch_keys::{self, BranchKey};
-use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::state::table::{compaction, meta};
 use hyperion_vault_core::wrap::KeyVersion;
-use hyperion_vault_kms::{EncryptionContext, KeyProvider, KmsError, ProviderKind};
+use hyperion_vault_kms::{
+    EncryptionContext, KeyProvider, KmsError, Outage, ProviderKind, is_same_ignoring_version,
+};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::VerifierDependencies;
+use crate::keys::pace::FailureTracker;
 
 /// Leaves most of the provider's concurrency to client requests.
 const CONCURRENT_CALLS: usize = 8;
@@ -25,6 +29,9 @@ const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(10);
 const EXAMPLES_MAX: usize = 10;
 /// Maximum number of backups that a node names for one version.
 const BACKUPS_MAX: usize = 100;
+/// The time within which Google usually applies a rotation.
+const ROTATION_WATCH: Duration = Duration::from_secs(60);
+const ROTATION_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Identifies a verification on all nodes. Later ones compare as greater.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -49,6 +56,9 @@ pub(super) struct Findings {
     /// The last compaction request that the node has completed.
     pub(super) compacted: u64,
     pub(super) compaction_obstacle: Option<String>,
+    /// For how much longer another version of the master key may wrap. `None` if the node's release does not track that.
+    #[serde(default)]
+    pub(super) settles_in_secs: Option<u64>,
 }
 
 /// What depends on one master key version, according to one node.
@@ -85,6 +95,7 @@ impl Findings {
 pub(super) struct Run {
     dependencies: Arc<VerifierDependencies>,
     findings: Mutex<Findings>,
+    throttling: FailureTracker,
     stop: CancellationToken,
 }
 
@@ -92,7 +103,7 @@ impl Run {
     pub(super) fn spawn(dependencies: Arc<VerifierDependencies>, id: RunId) -> Arc<Run> {
         let stop = dependencies.stop.child_token();
         let findings = Mutex::new(Findings { id, ..Findings::default() });
-        let run = Arc::new(Run { dependencies, findings, stop });
+        let run = Arc::new(Run { dependencies, findings, throttling: FailureTracker::default(), stop });
         let task = Arc::clone(&run);
         tokio::spawn(async move { task.stop.run_until_cancelled(task.examine(id.index)).await });
         run
@@ -104,16 +115,30 @@ impl Run {
 
     pub(super) fn findings(&self) -> Findings {
         let compaction = self.dependencies.replica.compaction();
+        let findings = self.findings.lock().clone();
         Findings {
             is_restoring: self.dependencies.backups.is_restoring(),
             compacted: compaction.completed,
             compaction_obstacle: compaction.obstacle,
-            ..self.findings.lock().clone()
+            settles_in_secs: findings.settles_in_secs.max(Some(self.settles_in_secs())),
+            ..findings
         }
     }
 
+    fn settles_in_secs(&self) -> u64 {
+        let latest = self.dependencies.ring.current().latest_wrap();
+        latest
+            .filter(|latest| !latest.settles_in.is_zero())
+            .map_or(0, |latest| latest.settles_in.as_secs() + 1)
+    }
+
     async fn examine(&self, index: u64) {
-        if let Err(error) = self.unwrap_all(index).await {
+        let started = Instant::now();
+        let examined = async {
+            self.unwrap_all(index).await?;
+            self.watch_for_rotation(started).await
+        };
+        if let Err(error) = examined.await {
             let cause = error.cause();
             self.findings.lock().problems.push(format!("the verification stopped: {cause}"));
         }
@@ -152,9 +177,50 @@ impl Run {
         }
     }
 
+    /// An earlier version may have become Google's primary one just before the verification, and no answer need show that
+    /// yet. If there is such a version, this keeps asking until the change would usually have arrived.
+    async fn watch_for_rotation(&self, started: Instant) -> Result<(), AppError> {
+        let VerifierDependencies { replica, keys, ring, .. } = &*self.dependencies;
+        let latest = ring.current().latest_wrap().filter(|latest| !latest.rotation_delay.is_zero());
+        let Some(latest) = latest else { return Ok(()) };
+        let is_other_version =
+            |key_id: &String| *key_id != latest.key_id && is_same_ignoring_version(key_id, &latest.key_id);
+        if !compaction::get(&*replica.view())?.known_keys.iter().any(is_other_version) {
+            return Ok(());
+        }
+        loop {
+            let is_last = started.elapsed() >= latest.rotation_delay.min(ROTATION_WATCH);
+            self.note_current_key(&**keys).await?;
+            let secs = self.settles_in_secs();
+            self.findings.lock().settles_in_secs = Some(secs);
+            if is_last || secs > 0 {
+                return Ok(());
+            }
+            sleep(ROTATION_POLL_INTERVAL).await;
+        }
+    }
+
+    /// Waits while the KMS throttles the call, because its quota is shared with clients.
+    async fn unthrottled<T, Fut>(&self, call: impl Fn() -> Fut) -> Result<T, KmsError>
+    where
+        Fut: Future<Output = Result<T, KmsError>>,
+    {
+        loop {
+            self.throttling.pause().await;
+            match call().await {
+                Err(KmsError::Unavailable { outage: Outage::Throttled, .. })
+                    if !self.throttling.limit_reached() =>
+                {
+                    self.throttling.outage();
+                }
+                result => return result.inspect(|_| self.throttling.success()),
+            }
+        }
+    }
+
     async fn note_current_key(&self, keys: &dyn KeyProvider) -> Result<(), KmsError> {
         let context = EncryptionContext::for_probe();
-        let probe = keys.generate_data_key(&context).await?.wrapped;
+        let probe = self.unthrottled(|| keys.generate_data_key(&context)).await?.wrapped;
         self.findings.lock().update(key_version(&probe), |used| used.is_current = true);
         if ProviderKind::of(&probe.key_id).hides_versions() {
             let material = keys.key_material(&probe, &context).await?;
@@ -170,7 +236,7 @@ impl Run {
         keys: &dyn KeyProvider,
         branch_keys: &[BranchKey],
     ) -> Result<(), KmsError> {
-        let unwrapped = key.material(keys).await;
+        let unwrapped = self.unthrottled(|| key.material(keys)).await;
         let material = unwrapped.clone().unwrap_or_default();
         let result = unwrapped.map(drop);
         self.dependencies.sample.record(&key.owner, &result);

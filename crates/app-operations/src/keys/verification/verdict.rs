@@ -2,19 +2,24 @@
 //!
 //! A version is safe if no stored key or scheduled backup needs it, and every node has compacted its files since it
 //! fell out of use. Until that compaction, a node could replay a key under that version from its log or snapshot.
+//!
+//! Google applies a rotation with a delay, so a version of its current key is safe only after no node has seen it encrypt for
+//! that long.
 
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use hyperion_vault_app::keys::stored::RESCUE_ADVICE;
+use hyperion_vault_app::problem::roughly;
 use hyperion_vault_core::state::table::compaction::{self, COMPACTION_SINCE, Compaction};
 use hyperion_vault_core::state::table::{meta, restore, rewrap};
 use hyperion_vault_core::state::{Rows, StateFault};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::wrap::KeyVersion;
-use hyperion_vault_kms::{ProviderKind, is_same_key};
+use hyperion_vault_kms::{ProviderKind, are_copies, is_same_ignoring_version, is_same_key};
 
 use super::run::{Findings, KeyUse};
 
@@ -109,8 +114,13 @@ impl ClusterFacts {
 
 /// Whether retiring `retired` makes keys under `used` unreadable. Transit retires all earlier versions too.
 pub(super) fn retiring_breaks(retired: &KeyVersion, used: &KeyVersion) -> bool {
-    is_same_key(&retired.key_id, &used.key_id)
+    is_same_material(&retired.key_id, &used.key_id)
         && (retired.version.is_none() || used.version <= retired.version)
+}
+
+/// A version of a restored Azure key also serves the IDs with its former address.
+fn is_same_material(one: &str, other: &str) -> bool {
+    is_same_key(one, other) || are_copies(one, other)
 }
 
 /// Returns the earlier versions of the current key, and the earlier keys.
@@ -118,8 +128,10 @@ pub(super) fn retirement_candidates(current: &KeyVersion, known_keys: &[String])
     let latest = current.version.unwrap_or(0);
     let versions = latest.saturating_sub(EARLIER_VERSIONS_MAX).max(1)..latest;
     let versions = versions.map(|version| (&current.key_id, Some(version)));
-    let keys =
-        known_keys.iter().filter(|key_id| !is_same_key(key_id, &current.key_id)).map(|key_id| (key_id, None));
+    let keys = known_keys
+        .iter()
+        .filter(|key_id| !is_same_material(key_id, &current.key_id))
+        .map(|key_id| (key_id, None));
     versions.chain(keys).map(|(key_id, version)| KeyVersion { key_id: key_id.clone(), version }).collect()
 }
 
@@ -152,14 +164,39 @@ pub(super) fn evaluate(
     let listed = listed_keys(&uses, facts);
     let verdicts = |erased| listed.iter().map(|key| key_verdict(key, &uses, erased)).collect::<Vec<_>>();
     let mut keys = verdicts(blockers.is_empty().then_some(&facts.compaction.unused));
-    if blockers.is_empty() && keys.iter().any(|key| key.retirement == Retirement::Unproven) {
-        blockers.push(
-            "the keys in use have changed since the last compaction; start a new verification".to_owned(),
-        );
-        keys = verdicts(None);
+    if blockers.is_empty() {
+        if keys.iter().any(|key| key.retirement == Retirement::Unproven) {
+            blockers.push(
+                "the keys in use have changed since the last compaction; start a new verification".to_owned(),
+            );
+        }
+        blockers.extend(rotation_blocker(&keys, responses.values().flatten().flatten()));
+        if !blockers.is_empty() {
+            keys = verdicts(None);
+        }
     }
     let started_at = latest.map(|id| Timestamp::from_unix_ms(id.started_ms));
     Verification { started_at, nodes, notes: notes(&keys), keys, blockers }
+}
+
+/// Applies if a version of Google's current key would be called safe, although it may still encrypt.
+fn rotation_blocker<'a>(keys: &[KeyVerdict], nodes: impl Iterator<Item = &'a Findings>) -> Option<String> {
+    let ids =
+        |retirement| keys.iter().filter(move |key| key.retirement == retirement).map(|key| &key.key.key_id);
+    ids(Retirement::Safe).find(|safe| {
+        ProviderKind::of(safe) == ProviderKind::Gcp
+            && ids(Retirement::Current).any(|current| is_same_ignoring_version(safe, current))
+    })?;
+    let waits: Option<Vec<_>> = nodes.map(|findings| findings.settles_in_secs).collect();
+    let next_step = match waits.map(|waits| waits.into_iter().max().unwrap_or(0)) {
+        Some(0) => return None,
+        Some(secs) => format!("verify again in {}", roughly(Duration::from_secs(secs))),
+        None => "upgrade every member, and verify again".to_owned(),
+    };
+    Some(format!(
+        "Google may still encrypt with another version of the key, because a rotation can take hours to apply, and a \
+         node has started or seen the version change within that time; {next_step}"
+    ))
 }
 
 fn cluster_blockers(facts: &ClusterFacts) -> Vec<String> {
@@ -207,9 +244,10 @@ fn listed_keys(uses: &[&KeyUse], facts: &ClusterFacts) -> BTreeSet<KeyVersion> {
 /// `erased` holds the versions that are in no member's files, or is `None` if there is a blocker.
 fn key_verdict(key: &KeyVersion, uses: &[&KeyUse], erased: Option<&BTreeSet<KeyVersion>>) -> KeyVerdict {
     let affected: Vec<_> = uses.iter().filter(|used| retiring_breaks(key, &used.key())).collect();
-    let own = || affected.iter().filter(|used| used.version == key.version);
+    let same_version = || affected.iter().filter(|used| used.version == key.version);
+    let own = || same_version().filter(|used| is_same_key(&used.key_id, &key.key_id));
     let backups: BTreeSet<_> = affected.iter().flat_map(|used| used.backups.iter().cloned()).collect();
-    let retirement = if own().any(|used| used.is_current) {
+    let retirement = if same_version().any(|used| used.is_current) {
         Retirement::Current
     } else if affected.iter().any(|used| used.is_current || used.stored > 0) {
         Retirement::InUse

@@ -112,8 +112,8 @@ async fn both_clouds_get_backups_and_archives_that_a_reader_can_restore() {
     storage.set_tier(&stored().await[1][0], "Archive").await;
     let copy = start(&[("VAULT_BACKUP_READ_ONLY", "true")], &at_azure);
     let verified = run(&copy, &["kms", "verify"]);
-    expect_code(&verified, 0, "Retire nothing");
-    expect_code(&verified, 0, "rehydrate it");
+    expect_code(&verified, 1, "the verification is incomplete");
+    expect_code(&verified, 1, "rehydrate it");
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! A server whose master key is in the stand-in for Azure Key Vault.
 
+use std::time::Duration;
+
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::{InitializeCluster, InstallIntegrityKey};
 use hyperion_vault_core::state::table::meta::WrappedIntegrityKey;
@@ -19,10 +21,14 @@ use crate::vault::{Vault, expect};
 fn prepare(azure: &Azure) -> Vault {
     let mut vault = Vault::prepare(&[]);
     vault.unset("VAULT_LOCAL_MASTER_KEY");
+    point_at(&mut vault, azure);
+    vault
+}
+
+fn point_at(vault: &mut Vault, azure: &Azure) {
     for (name, value) in azure.settings() {
         vault.set(name, &value);
     }
-    vault
 }
 
 #[tokio::test]
@@ -117,7 +123,7 @@ async fn a_node_starts_and_reads_under_an_expired_version() {
         let azure = Azure::start();
         let mut vault = start(&azure, uses_branch_keys).await;
         create(&vault, "a", "old").await;
-        azure.change_version(KEY, &azure.newest_version(KEY), |version| version.is_expired = true);
+        azure.change_version(KEY, &azure.newest_version(KEY), |version| version.expire_in(-60));
         expect_after_restart(&mut vault, &[("a", "old")]).await;
         vault.wait_for_log("this node cannot use the KMS").await;
         assert!(readiness(&vault).await.1.contains("has expired; rotate the key"));
@@ -128,6 +134,75 @@ async fn a_node_starts_and_reads_under_an_expired_version() {
         vault.wait_for_log("this node can use the KMS again").await;
         create(&vault, "b", "new").await;
     }
+}
+
+/// Regression: nothing opened, because the stored key IDs have the former address.
+#[tokio::test]
+async fn secrets_and_backups_open_with_the_key_restored_at_another_address() {
+    for uses_branch_keys in [false, true] {
+        let lost = Azure::start();
+        let mut vault = start(&lost, uses_branch_keys).await;
+        let first = lost.newest_version(KEY);
+        create(&vault, "a", "first").await;
+        lost.rotate(KEY);
+        create(&vault, "b", "second").await;
+        expect_code(&run(&vault, &["backup", "before.jsonl"]), 0, "");
+        vault.terminate();
+        let restored = lost.restore_elsewhere();
+        let calls = lost.count("/");
+
+        point_at(&mut vault, &restored);
+        vault.resume();
+        create(&vault, "c", "third").await;
+        let all = [("a", "first"), ("b", "second"), ("c", "third")];
+        expect_after_restart(&mut vault, &all).await;
+        expect_report(&vault, 0, &[&format!("{first}: in use")]);
+        let rebuilt = start(&restored, uses_branch_keys).await;
+        let backup = vault.home().join("before.jsonl").display().to_string();
+        expect_code(&run(&rebuilt, &["restore", &backup, "--yes"]), 0, "restored");
+        expect_value(&rebuilt, "a", "first").await;
+        rewrap(&vault).await;
+        expect_report(&vault, 0, &[&format!("{first}: safe to retire")]);
+        assert_eq!(lost.count("/"), calls);
+
+        point_at(&mut vault, &lost);
+        expect_after_restart(&mut vault, &all).await;
+    }
+}
+
+/// Regression: each used up the quota, so that Azure refused the calls for clients. Slow because they keep to their share.
+#[tokio::test]
+async fn rewrapping_and_verification_make_at_most_ten_calls_a_second() {
+    let azure = Azure::start();
+    let vault = start(&azure, false).await;
+    for number in 0..16 {
+        create(&vault, &format!("s{number}"), "v").await;
+    }
+    azure.rotate(KEY);
+    // The last of these calls need not be waited for.
+    for (command, paced_calls) in [("rewrap", 3 * 16), ("verify", 16)] {
+        let started = tokio::time::Instant::now();
+        expect_code(&run(&vault, &["kms", command]), 0, "");
+        assert!(started.elapsed() >= Duration::from_millis(100) * paced_calls, "{command}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_verification_waits_while_others_use_up_the_quota() {
+    let azure = Azure::start();
+    let mut vault = prepare(&azure);
+    vault.set("VAULT_KMS_MAX_RETRIES", "0");
+    vault.resume();
+    create(&vault, "a", "v").await;
+    azure.state().quota = Some(0);
+    std::thread::scope(|scope| {
+        let verified = scope.spawn(|| run(&vault, &["kms", "verify"]));
+        while azure.state().over_quota < 3 && !verified.is_finished() {
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        azure.state().quota = None;
+        expect_code(&verified.join().unwrap(), 0, "2 of 2 keys");
+    });
 }
 
 /// Its first version looks like a rotation of the purged key.

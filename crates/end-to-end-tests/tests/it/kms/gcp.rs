@@ -1,12 +1,15 @@
 //! A server whose master key is in the stand-in for Google Cloud KMS.
 
 use hyperion_vault_fixtures::gcp::{Google, KEY};
+use hyperion_vault_fixtures::wait::until;
 
 use super::branch_keys::settled;
 use super::verify::expect_report;
 use super::{create, expect_value, rewrap};
 use crate::terminal::{expect_code, run};
 use crate::vault::Vault;
+
+const DELAY: &str = "VAULT_GCP_KMS_ROTATION_DELAY_SECS";
 
 fn start(google: &Google, settings: &[(&str, &str)]) -> Vault {
     let mut vault = Vault::prepare(settings);
@@ -15,6 +18,7 @@ fn start(google: &Google, settings: &[(&str, &str)]) -> Vault {
         vault.set(name, &value);
     }
     vault.set("VAULT_KMS_REWRAP_MAX_PER_SEC", "0");
+    vault.set(DELAY, settings.iter().find(|(name, _)| *name == DELAY).map_or("0", |(_, secs)| secs));
     vault.resume();
     vault
 }
@@ -81,4 +85,47 @@ async fn the_vault_moves_to_a_key_in_another_project() {
     google.grant(KEY, &[]);
     vault.unset("VAULT_GCP_KMS_PREVIOUS_KEYS");
     expect_values_after_restart(&mut vault).await;
+}
+
+/// Regression: one late answer from the former primary version made the new one look unused.
+#[tokio::test]
+async fn the_primary_version_is_not_called_safe_while_google_answers_with_the_former_one() {
+    let google = Google::start();
+    let vault = start(&google, &[(DELAY, "21600")]);
+    create(&vault, "a", "old").await;
+    expect_report(&vault, 0, &["cryptoKeyVersions/1: current"]);
+    google.rotate(KEY);
+    create(&vault, "b", "new").await;
+    google.lag_behind(KEY, Some(1));
+    rewrap(&vault).await;
+    expect_report(&vault, 1, &["cryptoKeyVersions/2: unproven", "verify again in about"]);
+    expect_code(&run(&vault, &["kms", "verify", "--json"]), 1, "the verification is incomplete");
+}
+
+/// Slow because a verification watches Google's answers for the whole delay.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_version_is_safe_after_the_delay_unless_it_returns_during_the_verification() {
+    let google = Google::start();
+    let vault = start(&google, &[(DELAY, "3")]);
+    create(&vault, "a", "old").await;
+    google.rotate(KEY);
+    rewrap(&vault).await;
+    let verify = || String::from_utf8(run(&vault, &["kms", "verify"]).stdout).unwrap();
+    let is_safe = async || verify().contains("cryptoKeyVersions/1: safe to retire").then_some(());
+    until("the former version is safe", is_safe).await;
+
+    google.set_primary(KEY, 1);
+    google.lag_behind(KEY, Some(2));
+    let calls = || google.state().requests.len();
+    let before = calls();
+    std::thread::scope(|scope| {
+        let report = scope.spawn(verify);
+        // The first five calls find the current version, unwrap both keys and begin the watch.
+        while calls() < before + 5 && !report.is_finished() {
+            std::thread::sleep(std::time::Duration::from_millis(20));
+        }
+        google.lag_behind(KEY, None);
+        let report = report.join().unwrap();
+        assert!(report.contains("cryptoKeyVersions/1: current"), "{report}");
+    });
 }

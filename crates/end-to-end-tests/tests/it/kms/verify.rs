@@ -75,7 +75,7 @@ async fn names_the_scheduled_backups_that_need_an_old_key() {
     rewrap(&aws.vault).await;
     expect_report(&aws.vault, 0, &[&old("needed by backups"), backup.to_str().unwrap()]);
     fs::write(&backup, "damaged").unwrap();
-    expect_report(&aws.vault, 0, &[&old("unproven"), "cannot read the scheduled backups"]);
+    expect_report(&aws.vault, 1, &[&old("unproven"), "cannot read the scheduled backups"]);
     fs::remove_file(backup).unwrap();
     expect_report(&aws.vault, 0, &[&old("safe to retire")]);
     assert_eq!(metric(&aws.vault, "hyperion_vault_snapshots_total").await, 1.0, "one compaction is enough");

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use hyperion_vault_fixtures::azure::{Azure, CLIENT_SECRET, TENANT};
 use hyperion_vault_fixtures::azure_blob::BlobStorage;
@@ -251,6 +252,61 @@ fn chooses_branch_keys_only_for_a_key_in_an_hsm() {
     }
     assert!(!plan(&key, "--set=VAULT_KMS_BRANCH_KEYS=false").contains("branch keys"));
     assert!(!plan(&azure.key_url("master"), "").contains("BRANCH_KEYS"));
+}
+
+/// Regression: some steps waited 1.5 s for their one token. Slow because each process of the setup gets a token.
+#[test]
+fn setup_waits_for_slow_access_tokens() {
+    let azure = Azure::start();
+    let google = Google::start();
+    azure.state().login_delay = Duration::from_secs(2);
+    google.state().token_delay = Duration::from_secs(2);
+    let machine = Machine::new();
+    machine.write("vault.env", &endpoints([google.settings(), azure.environment()].concat()));
+    let key = azure.key_url("master");
+    let options =
+        format!("--master-key=azure --kms-key={key} --set=VAULT_GCP_KMS_PREVIOUS_KEYS={}", gcp::KEY);
+    outcome(&mut machine.init(&options), 0, "");
+}
+
+#[test]
+fn moves_away_from_an_expired_key_that_only_unwraps() {
+    let azure = Azure::start();
+    azure.create_key("master2", "RSA");
+    let machine = Machine::new();
+    machine.write("vault.env", &endpoints(azure.environment()));
+    let options = |name| format!("--master-key=azure --kms-key={}", azure.key_url(name));
+    outcome(&mut machine.init(&options("master")), 0, "");
+    azure.change_version("master", &azure.newest_version("master"), |version| version.expire_in(-60));
+    outcome(&mut machine.change(&options("master2")), 0, "The change is made");
+}
+
+#[test]
+fn node_and_kit_follow_a_key_that_is_restored_at_another_address() {
+    let lost = Azure::start();
+    let first = Machine::new();
+    first.write("vault.env", &endpoints(lost.environment()));
+    let options = |azure: &Azure| format!("--master-key=azure --kms-key={}", azure.key_url("master"));
+    let backups = first.home.path().join("backups");
+    outcome(&mut first.init(&format!("{} --backup-to={}", options(&lost), backups.display())), 0, "");
+    let restored = lost.restore_elsewhere();
+    lost.set_down(true);
+    let identity =
+        String::from_iter(restored.environment().iter().map(|(name, url)| format!(" --set={name}={url}")));
+    let options = options(&restored) + &identity;
+
+    let empty = Machine::new();
+    fs::copy(kit_of(&first), kit_of(&empty)).unwrap();
+    let rebuild = format!("{INHERITED} --kit=hyperion-vault-kit.txt --backup=latest {options}");
+    outcome(&mut empty.init(&rebuild), 0, "Restored");
+
+    outcome(&mut first.change(&options), 1, "--unset VAULT_AZURE_PREVIOUS_KEYS");
+    outcome(
+        &mut first.change(&format!("{options} --unset=VAULT_AZURE_PREVIOUS_KEYS")),
+        0,
+        "The change is made",
+    );
+    assert!(!settings_of(&first).contains(&lost.key_url("master")));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use anyhow::ensure;
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_server::config::settings_table::{
-    CLUSTER_SECRET, LOCAL_MASTER_KEY, LOCAL_PREVIOUS_KEYS, RAFT_TLS_CERT,
+    AZURE_PREVIOUS_KEYS, CLUSTER_SECRET, LOCAL_MASTER_KEY, LOCAL_PREVIOUS_KEYS, RAFT_TLS_CERT,
 };
 
 use crate::init::args::InitArgs;
@@ -38,6 +38,9 @@ pub(super) fn apply(
     if former_mode == Some(cloud.mode) && key == former_key {
         return Ok(Variables::new());
     }
+    if former_mode == Some(cloud.mode) && replaces_lost_key(args, &key, &former_key) {
+        return Ok(kept(cloud, before, draft));
+    }
     let mut previous = [keys_in(cloud, draft, cloud.previous_keys), former_key].concat();
     previous.retain(|other| !key.contains(other));
     draft.set_list(cloud.previous_keys, previous);
@@ -51,6 +54,13 @@ pub(super) fn apply(
         ShellCommand::new("kms verify")
     ));
     Ok(kept(cloud, before, draft))
+}
+
+/// Whether the options name a restored copy of the former Azure key, and ask to drop the former address.
+fn replaces_lost_key(args: &InitArgs, key: &[String], former_key: &[String]) -> bool {
+    let name = |urls: &[String]| Some(urls.first()?.rsplit_once("/keys/")?.1.to_owned());
+    args.unset.iter().any(|setting| setting == AZURE_PREVIOUS_KEYS.name)
+        && name(key).is_some_and(|key| Some(key) == name(former_key))
 }
 
 /// Lists all of the cloud's keys as previous ones. An identity that the node already had there comes back whole, because

@@ -14,6 +14,12 @@ pub const GCP_KMS_PREVIOUS_KEYS: Setting = Setting {
     default: Default::Unset("none"),
     doc: "Up to 16 other Cloud KMS keys that still unwrap data keys. Earlier versions of a configured key need no entry.",
 };
+pub const GCP_KMS_ROTATION_DELAY_SECS: Setting = Setting {
+    name: "VAULT_GCP_KMS_ROTATION_DELAY_SECS",
+    values: Values::Number { min: 0, max: 604_800 },
+    default: Default::Is("21600"),
+    doc: "How long after a rotation Google may still encrypt with the previous version, in seconds. `kms verify` calls another version of the key safe only when every node has seen one version for this long.",
+};
 pub const GCP_KMS_ENDPOINT: Setting = Setting {
     name: "VAULT_GCP_KMS_ENDPOINT",
     values: Values::Text("URL"),

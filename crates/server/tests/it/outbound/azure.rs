@@ -9,7 +9,7 @@ use hyperion_vault_cloud::azure::{
 use hyperion_vault_fixtures::azure::{Azure, Principal, TENANT};
 use hyperion_vault_fixtures::wait::until;
 use hyperion_vault_kms::{AzureConfig, AzureKey, AzureProvider, Backend, KeyProvider, KmsError};
-use hyperion_vault_platform::OsEntropy;
+use hyperion_vault_platform::{OsEntropy, SystemClock};
 use tempfile::NamedTempFile;
 
 pub(super) struct AzureClients {
@@ -28,7 +28,7 @@ impl AzureClients {
             let tokens = Azure::start();
             let key = AzureKey::parse(&format!("{}/keys/master", self.url)).unwrap();
             let config = AzureConfig { key, identity: managed(&tokens.url) };
-            (AzureProvider::new(config, Arc::new(OsEntropy)), tokens)
+            (AzureProvider::new(config, Arc::new(OsEntropy), Arc::new(SystemClock)), tokens)
         });
         wait_for_token(provider).await;
         provider.health().await

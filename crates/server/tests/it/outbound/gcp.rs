@@ -29,8 +29,12 @@ impl Gcp {
         let (_, provider) = self.kms.get_or_init(|| {
             let google = Google::start();
             let credentials = Config { metadata_host: Some(google.host()), ..Config::default() };
-            let config =
-                GcpConfig { key: GcpKey::parse(KEY).unwrap(), endpoint: self.url.clone(), credentials };
+            let config = GcpConfig {
+                key: GcpKey::parse(KEY).unwrap(),
+                endpoint: self.url.clone(),
+                credentials,
+                rotation_delay: std::time::Duration::ZERO,
+            };
             (google, GcpProvider::new(config, Arc::new(OsEntropy), Arc::new(SystemClock)))
         });
         wait_for_token(provider).await;

@@ -86,11 +86,61 @@ fn versions_with_their_own_ids_are_retired_one_by_one() {
         let known_keys: Vec<_> = (1..=5).map(|number| version(number).key_id).collect();
         let unused = [version(2).key(), version(3).key(), version(5).key()].into();
         let compaction = Compaction { requested: 1, unused, known_keys };
-        let findings = Findings { is_done: true, compacted: 1, uses, ..Findings::default() };
+        let findings =
+            Findings { is_done: true, compacted: 1, uses, settles_in_secs: Some(0), ..Findings::default() };
         let facts = ClusterFacts { compaction, ..ClusterFacts::default() };
         let verification = evaluate(&[(1, Ok(Some(findings)))].into(), &facts);
         let retirements = Vec::from_iter(verification.keys.iter().map(|key| key.retirement));
         assert_eq!(retirements, [InUse, NeededByBackups, Safe, Current, Safe]);
         assert!(verification.notes.concat().contains("Disable a safe version"));
     }
+}
+
+/// Evaluates one node for each of `waits`. Nothing is stored under the `known` keys, except as `uses` says.
+fn with_known_keys(known: &[&str], uses: &[KeyUse], waits: &[Option<u64>]) -> Verification {
+    let known_keys = Vec::from_iter(known.iter().map(ToString::to_string));
+    let unused =
+        known_keys.iter().map(|key_id| KeyVersion { key_id: key_id.clone(), version: None }).collect();
+    let facts = ClusterFacts {
+        compaction: Compaction { requested: 0, unused, known_keys },
+        ..ClusterFacts::default()
+    };
+    let findings = |&settles_in_secs| {
+        Ok(Some(Findings { is_done: true, uses: uses.to_vec(), settles_in_secs, ..Findings::default() }))
+    };
+    evaluate(&(1..).zip(waits.iter().map(findings)).collect(), &facts)
+}
+
+#[test]
+fn a_google_version_is_safe_only_when_every_node_has_waited_for_the_rotation() {
+    let [first, second, of_other_key] =
+        ["k/cryptoKeyVersions/1", "k/cryptoKeyVersions/2", "z/cryptoKeyVersions/1"]
+            .map(|end| format!("gcp:projects/p/locations/l/keyRings/r/cryptoKeys/{end}"));
+    let uses = [KeyUse { key_id: first, is_current: true, stored: 1, ..KeyUse::default() }];
+    for (known, wait, retirement, blocker) in [
+        (&second, Some(0), Safe, ""),
+        (&second, Some(10_800), Unproven, "verify again in about 3 hours"),
+        (&second, None, Unproven, "upgrade every member, and verify again"),
+        (&of_other_key, Some(10_800), Safe, ""),
+    ] {
+        let verification = with_known_keys(&[known], &uses, &[Some(0), wait]);
+        assert_eq!(Vec::from_iter(verification.keys.iter().map(|key| key.retirement)), [Current, retirement]);
+        assert_eq!(verification.blockers.concat().rsplit("; ").next(), Some(blocker));
+    }
+}
+
+#[test]
+fn an_azure_version_is_needed_under_each_of_its_addresses() {
+    let id =
+        |vault: &str, version: u8| format!("azure:https://{vault}.vault.azure.net/keys/k/{version:032x}");
+    let restored = |version| KeyUse { key_id: id("restored", version), ..KeyUse::default() };
+    let uses = [
+        KeyUse { stored: 1, ..restored(1) },
+        KeyUse { backups: ["b".to_owned()].into(), ..restored(2) },
+        KeyUse { is_current: true, ..restored(4) },
+    ];
+    let known = [1, 2, 3, 4].map(|version| id("lost", version));
+    let verification = with_known_keys(&known.each_ref().map(String::as_str), &uses, &[Some(0)]);
+    let at_former_address = verification.keys.iter().filter(|key| known.contains(&key.key.key_id));
+    assert_eq!(Vec::from_iter(at_former_address.map(|key| key.retirement)), [InUse, NeededByBackups, Safe]);
 }
