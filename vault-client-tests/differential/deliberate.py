@@ -99,6 +99,22 @@ def renewal_after_change(case: Case) -> bool:
     )
 
 
+@_rule("Removed policies", end_sequence)
+def login_after_change(case: Case) -> bool:
+    # The vault may only refuse more, or show fewer rights.
+    is_refused = case.name == "status" and case.vault in (400, 403)
+    is_about_rights = case.name.endswith("policies") or case.at("sys/capabilities.*")
+    tokens = (case.step.caller, subject(case.step))
+    return (is_refused or is_about_rights) and any(case.world.login_changed(token) for token in tokens)
+
+
+@_rule("Default TTLs", end_sequence)
+def working_day(case: Case) -> bool:
+    is_person = case.world.source(subject(case.step)) == "auth/ldap/config"
+    is_duration = case.at(RENEWAL) and case.name == "auth.lease_duration"
+    return is_person and is_duration and bool(35_000 < case.vault <= 36_000 < case.openbao)
+
+
 @_rule("Renewal", discard)
 def renewal_without_loss(case: Case) -> bool:
     # OpenBao refuses if a user has gained a policy, has none, or has one that was written with capitals.

@@ -33,6 +33,8 @@ class World:
     refused: set[str] = field(default_factory=set)
     # The number of the last step that wrote to each role or user.
     written: dict[str, int] = field(default_factory=dict)
+    # The number of the last step that wrote or deleted an LDAP mapping.
+    directory_changed: int = 0
     # The last operation, and OpenBao's error for it. Probes don't count.
     last_step: Step | None = None
     last_error: str = ""
@@ -110,6 +112,15 @@ class World:
     def source_changed(self, token: str) -> bool:
         return token in self.origins and self.written.get(self.source(token), 0) > self.origins[token].number
 
+    def login_changed(self, token: str) -> bool:
+        """Whether the token descends from a login whose role, user or mappings were written afterwards."""
+        while token in self.origins and not self.issued[token]["orphan"]:
+            token = self.origins[token].caller
+        if token not in self.origins or self.origins[token].path.startswith("auth/token/"):
+            return False
+        is_directory = self.source(token) == "auth/ldap/config"
+        return self.source_changed(token) or (is_directory and self.directory_changed > self.origins[token].number)
+
     def ancestor_excludes(self, token: str, address: str) -> bool:
         while token in self.origins and not self.issued[token]["orphan"]:
             token = self.origins[token].caller
@@ -151,6 +162,8 @@ class World:
             self.settings[step.path] = data
         if wrapping := response.section("wrap_info").get("token"):
             self.wrappings.append(wrapping)
+        if step.method in ("POST", "DELETE") and step.path.startswith(("auth/ldap/users/", "auth/ldap/groups/")):
+            self.directory_changed = step.number
         if step.method == "POST":
             self.written[step.path.removesuffix("/policies")] = step.number
         if step.path.startswith("identity/") and data.get("id") == f"$id:{step.number}":

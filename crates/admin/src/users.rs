@@ -74,9 +74,10 @@ impl Admin {
         Ok(())
     }
 
-    /// Changes only the password. The user's tokens stay valid.
+    /// Replaces the password, and ends the user's logins.
     pub async fn set_password(&self, user: &Resource, password: &SecretText) -> Result<()> {
-        let written = self.put(&format!("{}/password", user.path()), &password_body(password)).await;
+        let body = password_body(password).with("end_logins", true);
+        let written = self.put(&format!("{}/password", user.path()), &body).await;
         written.map_err(|error| error.missing_if(ErrorCode::NotFound, user))
     }
 }

@@ -190,14 +190,15 @@ impl People {
             entity = Some(disabled);
         }
         let names = self.review.names_of(person, entity.as_ref(), &Records::default())?;
+        // Revoking the tokens would end their shares without counting them.
+        let (ended_shares, ended_wrapped_responses) =
+            self.end_one_time_values(person, names.clone(), audit).await?;
         let own = names.clone();
         let tokens = TokenSelection::find(&self.replica, move |grant| own.holds(grant)).await?;
         tokens.revoke(&self.replica, audit).await?;
         if let Some(entity) = &entity {
             self.logins.end_invitations(entity, audit).await?;
         }
-        let (ended_shares, ended_wrapped_responses) =
-            self.end_one_time_values(person, names.clone(), audit).await?;
         let (revoked_certificates, failed_mounts) = self.revoke_certificates(&names, audit).await?;
         let exposure = self.report(caller, (person, &names), &[], audit).await?;
         if let Some(entity) = &entity {

@@ -9,6 +9,7 @@ pub mod auth_mounts;
 pub mod authentication;
 mod authorized_settings;
 pub mod client_setup;
+pub mod held_rights;
 pub mod identity;
 pub mod layers;
 pub mod logins;

@@ -32,7 +32,7 @@ pub use login::{
 pub use login_option::LoginOption;
 pub use method::{Declaration, Federation, Method};
 pub use request::{Request, Response, merged, name, non_empty, required};
-pub use route::{Purpose, Route};
+pub use route::{END_LOGINS, Purpose, Route};
 pub use secret_ids::{INVALID_SECRET_ID, IssuedSecretId, SecretIdInput, SecretIds};
 pub use sign_on::{Admission, SignOn, SignOnCallback, Statement};
 pub use token_input::TokenSettingsInput;

@@ -5,6 +5,14 @@ use hyperion_vault_engine::Field;
 
 use crate::{AuthError, Verb, groups, inert, name, transition};
 
+/// Makes a write of a password a reset. Clients of the Vault API rewrite passwords, and expect nobody to be logged out.
+pub const END_LOGINS: Field = Field::new(
+    "end_logins",
+    hyperion_vault_engine::FieldKind::Flag,
+    "Also revoke the tokens of the user's logins.",
+)
+.api_only();
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     /// Addresses one row of this kind, or lists them.

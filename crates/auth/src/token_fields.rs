@@ -21,7 +21,7 @@ pub const FIELDS: &[Field] = &[
     Field::new(
         "token_max_ttl",
         Duration,
-        "The lifetime including renewals. Defaults to the mount's tuning, or 32 days.",
+        "The lifetime including renewals. Defaults to the mount's tuning, or 32 days, or 10 hours for people with OIDC or LDAP.",
     )
     .api_only(),
     Field::new(

@@ -2,7 +2,6 @@
 
 use anyhow::Context;
 use clap::Args;
-use hyperion_vault_api::client::PathVerb;
 
 use crate::failure::{is_invalid_token, with_hint};
 use crate::login::AutomaticLogin;
@@ -14,8 +13,8 @@ const NOT_REVOKED: &str = "the token was not revoked and is still saved (`login 
 
 /// Log out and remove the saved token.
 ///
-/// A token from `login --method` is revoked first, together with its leases and child tokens. A pasted token is only
-/// removed, because it may be in use elsewhere.
+/// A token from `login --method` is revoked first, together with its leases and child tokens. Your shares stay
+/// open. A pasted token is only removed, because it may be in use elsewhere.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault logout
@@ -48,8 +47,8 @@ fn revoke(remote: &Remote) -> anyhow::Result<&'static str> {
     let token = remote.token()?.context("it was saved for other addresses; omit --address")?;
     let client = remote.client_with(Some(&token))?;
     block_on(async {
-        match client.request_path(PathVerb::Write, "auth/token/revoke-self", &[], None).await {
-            Ok(_) => Ok("token revoked and removed"),
+        match client.end_login().await {
+            Ok(()) => Ok("token revoked and removed"),
             Err(error) if is_invalid_token(&error) => {
                 Ok("saved token removed; the server no longer accepts it from this machine")
             }

@@ -1,6 +1,8 @@
 //! `auth/token/…`: creates tokens, and looks up, renews and revokes them by value or accessor.
 
-use hyperion_vault_app::access::service_tokens::{ChosenId, IssuedServiceToken, TokenRef, TokenRequest};
+use hyperion_vault_app::access::service_tokens::{
+    ChosenId, IssuedServiceToken, OnShares, TokenRef, TokenRequest,
+};
 use hyperion_vault_app::error::{AppError, TokenProblem};
 use hyperion_vault_core::auth::{AuthName, TokenType};
 use hyperion_vault_core::error_code::ErrorCode;
@@ -184,19 +186,24 @@ pub(crate) async fn revoke_self(api: &VaultApi, _: &RouteMatch, call: &mut Call)
     if api.wrapping.revoke_own(&client_token(call), &mut call.audit).await? {
         return Ok(Reply::no_content());
     }
-    revoke_selected(api, &call.principal()?, TokenSelector::Own, call).await
+    let caller = call.principal()?;
+    // The route has no other field, so a body that cannot be read must not prevent the revocation.
+    let body = call.bytes().await.unwrap_or_default();
+    let keeps_shares = Fields::parse(&body).is_ok_and(|it| matches!(it.flag("keep_shares"), Ok(Some(true))));
+    let shares = if keeps_shares { OnShares::Keep } else { OnShares::End };
+    revoke_selected(api, &caller, TokenSelector::Own, shares, call).await
 }
 
 pub(crate) async fn revoke(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
     let (caller, body) = matched.body(call).await?;
     let token = Zeroizing::new(required_field(&Fields::parse(&body)?, "token")?);
-    revoke_selected(api, &caller, TokenSelector::Token(&token), call).await
+    revoke_selected(api, &caller, TokenSelector::Token(&token), OnShares::End, call).await
 }
 
 pub(crate) async fn revoke_accessor(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
     let (caller, body) = matched.body(call).await?;
     let accessor = required_field(&Fields::parse(&body)?, "accessor")?;
-    revoke_selected(api, &caller, TokenSelector::Accessor(&accessor), call).await
+    revoke_selected(api, &caller, TokenSelector::Accessor(&accessor), OnShares::End, call).await
 }
 
 pub(crate) async fn revoke_orphan(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
@@ -210,10 +217,11 @@ async fn revoke_selected(
     api: &VaultApi,
     caller: &Principal,
     selector: TokenSelector<'_>,
+    shares: OnShares,
     call: &mut Call,
 ) -> HandlerResult {
     let permit = caller.permit(RevokeToken(selector))?;
-    let existed = api.service_tokens.revoke(&permit, &mut call.audit).await?
+    let existed = api.service_tokens.revoke(&permit, shares, &mut call.audit).await?
         || api.wrapping.revoke(&permit, &mut call.audit).await?;
     let is_unknown_accessor = !existed && matches!(selector, TokenSelector::Accessor(_));
     let warning = is_unknown_accessor.then(|| "No token found with this accessor".to_owned());

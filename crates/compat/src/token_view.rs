@@ -50,7 +50,9 @@ impl VaultApi {
     pub(crate) fn bearer_view(&self, bearer: &Bearer) -> Result<TokenView, AppError> {
         match bearer {
             Bearer::Named(token) => Ok(TokenView::from_named(token)),
-            Bearer::Service(token) => self.service_token_view(token),
+            Bearer::Service(token) => {
+                self.service_token_view(&self.service_tokens.held_by(token)?.shown_in(token))
+            }
         }
     }
 

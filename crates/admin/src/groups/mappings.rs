@@ -41,13 +41,6 @@ pub(super) fn details(mapping: &Resource, fields: &Fields) -> Group {
     }
 }
 
-impl Resource {
-    #[must_use]
-    pub fn is_group_mapping(&self) -> bool {
-        self.kind == Kind::GroupMapping
-    }
-}
-
 impl GroupSummary {
     pub(crate) fn is_mapping(&self) -> bool {
         self.kind.as_deref() == Some("mapping")
@@ -118,7 +111,7 @@ impl Admin {
         current.insert("token_policies".to_owned(), policies(&current).into());
         self.put_if(&mapping.path(), &revision, &token.body(&current, mapping)?).await?;
         self.warn_of_missing_policies(&change.policies).await;
-        self.warn("a change to a group mapping applies at each member's next login");
+        self.warn("members lose access at once, and get added access at their next login");
         Ok(())
     }
 }

@@ -75,13 +75,18 @@ impl Client {
         revoked.and(self.revoke_obtained(session).await)
     }
 
+    /// Revokes the client's token, and keeps the unopened shares that it has made.
+    pub async fn end_login(&self) -> Result<(), ClientError> {
+        let body = br#"{"keep_shares":true}"#.to_vec();
+        self.request_path(PathVerb::Write, "auth/token/revoke-self", &[], Some(body.into())).await.map(drop)
+    }
+
     async fn revoke_obtained(&self, session: &Session) -> Result<(), ClientError> {
         let obtained = std::mem::take(&mut *session.obtained.lock().await);
         let mut result = Ok(());
         for token in obtained.into_iter().rev().filter(CachedToken::is_live) {
             let client = Client { authorization: Some(token.authorization.clone()), ..self.without_token() };
-            let revoked = client.request_path(PathVerb::Write, "auth/token/revoke-self", &[], None).await;
-            result = result.and(revoked.map(drop));
+            result = result.and(client.end_login().await);
             session.forget(&token.authorization).await;
         }
         result

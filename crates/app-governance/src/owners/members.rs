@@ -141,13 +141,14 @@ impl Owners {
             })?;
             let taken = Vec::from_iter(change.taken.iter().cloned().map(Grant::Role));
             let removal = row.map(|row| self.without_grants(row, &taken)).transpose()?.flatten();
-            let has_tokens = removal.is_some();
             let mut commands = Vec::from_iter(assigned.into_iter().chain(removal));
             self.announce_lasting(view, permit, project.id, subject.label(), lasting_change, &mut commands)?;
-            Ok((commands, (change, has_tokens)))
+            Ok((commands, change))
         };
-        let (change, has_tokens) = self.replica.change_all(plan, audit).await?;
-        notify_about_delays(&subject, &change, has_tokens);
+        let change = self.replica.change_all(plan, audit).await?;
+        if !change.given.is_empty() {
+            notify_if_login_needed(&subject);
+        }
         Ok(subject.full_name().to_owned())
     }
 
@@ -273,20 +274,6 @@ pub(super) fn check_recipient(
         )));
     }
     Ok(())
-}
-
-/// Adds a notice for each part of the change that does not apply at once.
-fn notify_about_delays(subject: &Subject, change: &RoleChange, has_tokens: bool) {
-    let name = &subject.name;
-    if has_tokens && !change.lost.is_empty() {
-        request::notify(format!(
-            "the role was part of the login of {name}, so existing tokens keep it until they expire or an admin \
-             revokes them"
-        ));
-    }
-    if !change.given.is_empty() {
-        notify_if_login_needed(subject);
-    }
 }
 
 pub(super) fn notify_if_login_needed(subject: &Subject) {

@@ -133,7 +133,7 @@ fn revocation_step(route: &Route<'_>) -> Step {
     let command = match route.ending() {
         Some(Ending::RevokeNamedToken(name)) => Command::RevokeToken(RevokeToken { name }),
         Some(Ending::RevokeServiceToken(accessor)) => {
-            Command::RevokeServiceToken(RevokeServiceToken { accessor })
+            Command::RevokeServiceToken(RevokeServiceToken::new(accessor))
         }
         Some(Ending::RemoveSecretId(removal)) => Command::RemoveSecretId(removal),
         Some(Ending::EndInvitation(mount, user)) => return Step::EndInvitation(mount, user),

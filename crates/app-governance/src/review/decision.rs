@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use hyperion_vault_app::access::authentication::{Unknowns, Variant};
+use hyperion_vault_app::access::held_rights::HeldRights;
 use hyperion_vault_app::access::identity::with_temporary_roles;
 use hyperion_vault_app::access::logins::check_field_rule;
 use hyperion_vault_app::error::AppError;
@@ -87,9 +88,21 @@ impl AccessReview {
         if let Some(token) = &rights.named {
             return self.acls.of_named(token, &self.replica.view(), &self.grants);
         }
-        let names = (&rights.policies, rights.roles.as_slice(), &rights.previews);
+        let held = HeldRights {
+            policies: rights.policies.clone(),
+            roles: rights.roles.clone(),
+            restricting: rights.restricting.clone(),
+            ..HeldRights::default()
+        };
         let view = self.replica.view();
-        self.acls.with_temporary(names, &rights.temporary, rights.entity.as_deref(), &view, &self.grants)
+        self.acls.of_held(
+            &held,
+            &rights.previews,
+            &rights.temporary,
+            rights.entity.as_deref(),
+            &view,
+            &self.grants,
+        )
     }
 
     fn check_rights<'a>(

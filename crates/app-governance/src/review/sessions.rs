@@ -1,7 +1,6 @@
 //! Adds the rights of existing service tokens to the subjects that hold them.
 //!
-//! They can differ from the rights of the next login. For example, after a policy is removed from Ada's user, the token
-//! from her last login still has it.
+//! They can differ from the rights of the next login, for example if they come from another login role.
 
 mod holders;
 
@@ -101,7 +100,7 @@ impl Collector<'_> {
     fn valid_rights(&self, token: ServiceToken) -> Result<Option<Rights>, AppError> {
         let grant = token.grant.clone();
         let Some(mut chain) = ancestors(&**self.view, grant.parent)? else { return Ok(None) };
-        chain.insert(0, Bearer::Service(Box::new(token)));
+        chain.insert(0, Bearer::Service(Box::new(token.clone())));
         for bearer in &chain {
             if !bearer.is_live(self.now) || !self.review.grants.is_authentic_bearer(bearer)? {
                 return Ok(None);
@@ -116,12 +115,12 @@ impl Collector<'_> {
         let entity = entity
             .map(|entity| self.reader().for_token(Arc::unwrap_or_clone(entity), &grant).map(Arc::new))
             .transpose()?;
-        let roles = grant.roles;
-        let policies = grant.policies;
+        let Some(held) = self.review.acls.held_by(&token, self.now, self.reader())? else { return Ok(None) };
         let allowed_ips = grant.allowed_ips;
         let rights = Rights {
-            roles,
-            policies,
+            roles: held.roles,
+            policies: held.policies,
+            restricting: held.restricting,
             entity,
             allowed_ips,
             session: Some(grant.accessor),

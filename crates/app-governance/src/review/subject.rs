@@ -84,6 +84,8 @@ impl Grant {
 pub(super) struct Rights {
     pub roles: Vec<RoleName>,
     pub policies: PolicyNames,
+    /// Policies of which only the restrictions apply.
+    pub restricting: Vec<PolicyName>,
     pub entity: Option<Arc<ResolvedEntity>>,
     /// The temporary grants of the entity and its groups that are in force.
     pub temporary: Vec<TemporaryGrant>,
@@ -91,8 +93,7 @@ pub(super) struct Rights {
     pub requests: Vec<RequestId>,
     pub previews: PreviewRules,
     pub allowed_ips: Option<Vec<String>>,
-    /// Set if these are the rights of an existing service token. Such a token keeps its roles and policies when its
-    /// user or login role changes.
+    /// Set if these are the rights of an existing service token.
     pub session: Option<Accessor>,
     /// Set if these are the rights of a named token, which also has the built-in `default` policy.
     pub named: Option<Arc<Token>>,
@@ -145,6 +146,7 @@ impl Rights {
             (one, other) => one.is_none() && other.is_none(),
         };
         is_same_entity
+            && self.restricting == other.restricting
             && (&self.roles, &self.policies, &self.allowed_ips)
                 == (&other.roles, &other.policies, &other.allowed_ips)
     }

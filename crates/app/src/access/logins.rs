@@ -4,6 +4,7 @@
 mod accounts;
 mod approval;
 mod claimant;
+mod current;
 mod default_method;
 mod group_list;
 mod groups;
@@ -18,6 +19,7 @@ pub mod mfa;
 mod namesakes;
 mod nulls;
 mod own_password;
+mod password_reset;
 mod providers;
 mod renewal;
 mod risks;
@@ -59,6 +61,7 @@ pub use risks::RiskyLoginRoles;
 pub use settings::MountedAuthMethod;
 pub use supplied::{Fingerprint, Handled};
 
+pub(crate) use current::known_rights;
 pub(crate) use groups::{login_rights, user_mapping};
 pub(crate) use renewal::current_login_limits;
 pub(crate) use stored_credentials::{move_credential, reencrypt_credentials};

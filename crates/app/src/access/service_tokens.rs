@@ -20,7 +20,8 @@ use hyperion_vault_core::service_token::{Accessor, ServiceToken};
 use hyperion_vault_core::state::command::{RevokeServiceToken, RevokeToken};
 use hyperion_vault_core::state::table::{service_tokens, tokens};
 use hyperion_vault_core::state::{
-    Bearer, Command, Refusal, find_live_bearer, has_valid_login_chain, service_token_live,
+    Bearer, Command, Refusal, SAFE_DEFAULTS_SINCE, find_live_bearer, has_valid_login_chain,
+    service_token_live,
 };
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token::TokenFingerprint;
@@ -35,6 +36,9 @@ pub(crate) use renew::{latest_expiry, renewal_refused};
 pub(crate) use stopped::warn_of_stopped_renewals;
 
 use crate::access::auth_mounts::TOKEN_MOUNT;
+use crate::access::authentication::ServiceAcls;
+use crate::access::held_rights::HeldRights;
+use crate::access::identity::IdentityReader;
 use crate::cluster_settings::{ClusterSettings, auth_name};
 use crate::error::AppError;
 use crate::keys::envelope::Envelopes;
@@ -48,6 +52,7 @@ pub struct ServiceTokens {
     envelopes: Arc<Envelopes>,
     entropy: Arc<dyn Entropy>,
     settings: Arc<ClusterSettings>,
+    acls: ServiceAcls,
 }
 
 /// A newly issued token. Its value cannot be retrieved again.
@@ -56,6 +61,14 @@ pub struct IssuedServiceToken {
     pub row: ServiceToken,
     /// Describes any differences from the request, such as a capped TTL.
     pub warnings: Vec<String>,
+}
+
+/// What a revocation does to the unopened shares that the token and its descendants have made.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum OnShares {
+    End,
+    /// The holder is only logging out.
+    Keep,
 }
 
 /// Identifies the token to operate on.
@@ -128,12 +141,19 @@ impl ServiceTokens {
         entropy: Arc<dyn Entropy>,
         settings: Arc<ClusterSettings>,
     ) -> ServiceTokens {
-        ServiceTokens { replica, grants, envelopes, entropy, settings }
+        ServiceTokens { replica, grants, envelopes, entropy, settings, acls: ServiceAcls::default() }
     }
 
     /// Looks up a valid named or service token.
     pub fn find(&self, which: &TokenRef<'_>) -> Result<Option<Bearer>, AppError> {
         which.find_valid(&self.replica, &self.grants)
+    }
+
+    /// Returns what a valid token holds. It holds nothing if its requests are refused because that is unknown.
+    pub fn held_by(&self, token: &ServiceToken) -> Result<HeldRights, AppError> {
+        let view = self.replica.view();
+        let reader = IdentityReader::caching(&view, &self.grants);
+        Ok(self.acls.held_by(token, self.replica.now(&view)?, reader)?.unwrap_or_default())
     }
 
     /// Returns the fingerprint under which a token owns its cubbyhole and quota. Does not verify the token.
@@ -168,24 +188,35 @@ impl ServiceTokens {
     pub async fn revoke(
         &self,
         permit: &Permit<call::RevokeToken<'_>>,
+        shares: OnShares,
         audit: &mut AuditContext,
     ) -> Result<bool, AppError> {
         let token = TokenRef::selected(*permit.target(), permit.caller())?;
         if !matches!(token, TokenRef::Accessor(_)) {
             self.refuse_batch(&token, batch::REVOKE)?;
         }
-        self.revoke_token(&token, audit).await
+        self.revoke_token(&token, shares, audit).await
     }
 
     /// Revokes the caller's web UI session. Signing out needs no capability.
     pub async fn end_session(&self, caller: &Principal, audit: &mut AuditContext) -> Result<(), AppError> {
-        self.revoke_token(&TokenRef::Fingerprint(caller.fingerprint), audit).await.map(drop)
+        self.revoke_token(&TokenRef::Fingerprint(caller.fingerprint), OnShares::Keep, audit).await.map(drop)
     }
 
-    async fn revoke_token(&self, which: &TokenRef<'_>, audit: &mut AuditContext) -> Result<bool, AppError> {
+    async fn revoke_token(
+        &self,
+        which: &TokenRef<'_>,
+        shares: OnShares,
+        audit: &mut AuditContext,
+    ) -> Result<bool, AppError> {
         let command = match self.find(which)? {
             Some(Bearer::Service(token)) => {
-                Command::RevokeServiceToken(RevokeServiceToken { accessor: token.grant.accessor })
+                let keeps_shares = shares == OnShares::Keep && self.replica.has_level(SAFE_DEFAULTS_SINCE)?;
+                let keeps_shares = keeps_shares.then_some(true);
+                Command::RevokeServiceToken(RevokeServiceToken {
+                    accessor: token.grant.accessor,
+                    keeps_shares,
+                })
             }
             Some(Bearer::Named(token)) => Command::RevokeToken(RevokeToken { name: token.name }),
             None => return Ok(false),

@@ -77,7 +77,8 @@ impl TokenSelection {
         for &accessor in &self.accessors {
             let _lock = replica.lock_grants().await;
             audit.continue_change();
-            match replica.change(Command::RevokeServiceToken(RevokeServiceToken { accessor }), audit).await {
+            match replica.change(Command::RevokeServiceToken(RevokeServiceToken::new(accessor)), audit).await
+            {
                 // A child token ends with its parent.
                 Ok(_) | Err(ChangeError::Refused(Refusal::TokenNotFound)) => {}
                 Err(other) => return Err(other.into()),

@@ -205,7 +205,7 @@ impl Tokens {
         if let (Err(ChangeError::Refused(Refusal::TokenNotFound)), Some(accessor)) = (&revoked, accessor) {
             revoked = self
                 .replica
-                .change(Command::RevokeServiceToken(RevokeServiceToken { accessor }), audit)
+                .change(Command::RevokeServiceToken(RevokeServiceToken::new(accessor)), audit)
                 .await;
         }
         Ok(revoked.map(drop)?)

@@ -6,14 +6,19 @@ use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_cluster::InternalCall;
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::identity::IdentityId;
 use hyperion_vault_core::limits::TOKEN_TEXT_BYTES_MAX;
 use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_core::service_token::{Accessor, ServiceToken, TokenText};
+use hyperion_vault_core::service_token::{Accessor, ServiceToken, TokenParent, TokenText};
 use hyperion_vault_core::state::command::{PutOneTime, TakeOneTime};
-use hyperion_vault_core::state::table::one_time::{self, OneTimeResponse};
-use hyperion_vault_core::state::table::service_tokens;
-use hyperion_vault_core::state::{Bearer, Command, Outcome, Refusal, SERVICE_TOKENS_SINCE, owners};
+use hyperion_vault_core::state::table::one_time::{self, OneTimeResponse, SharedSecret};
+use hyperion_vault_core::state::table::share_makers::Maker;
+use hyperion_vault_core::state::table::{cluster_settings, service_tokens};
+use hyperion_vault_core::state::{
+    Bearer, Command, Outcome, Refusal, SAFE_DEFAULTS_SINCE, SERVICE_TOKENS_SINCE, ancestors, find_bearer,
+    login_mount, login_role, owners,
+};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_core::usage::Owner;
@@ -69,6 +74,8 @@ pub struct OneTimeInfo {
     pub created_by: String,
     /// Known for the people of a directory or identity provider, where a name can pass to another entity.
     pub creator_entity: Option<IdentityId>,
+    /// The full path of the secret that was shared.
+    pub secret: Option<String>,
     pub wrapped_accessor: Option<Accessor>,
 }
 
@@ -81,6 +88,7 @@ impl OneTimeInfo {
             path: row.path.to_string(),
             created_by: row.created_by.to_string(),
             creator_entity: row.owner.as_ref().and_then(Owner::as_entity),
+            secret: row.secret.as_ref().map(|secret| secret.path.clone()),
             wrapped_accessor: row.wrapped_accessor,
         }
     }
@@ -113,9 +121,21 @@ impl OneTimeStore {
         replaces: Option<TokenFingerprint>,
         audit: Option<&mut AuditContext>,
     ) -> Result<IssuedOneTime, ChangeError> {
+        self.put_of(None, new, replaces, audit).await
+    }
+
+    /// Like [`OneTimeStore::put`], for a value that may come from a `secret`.
+    pub(crate) async fn put_of(
+        &self,
+        secret: Option<SharedSecret>,
+        new: NewOneTime<'_>,
+        replaces: Option<TokenFingerprint>,
+        audit: Option<&mut AuditContext>,
+    ) -> Result<IssuedOneTime, ChangeError> {
         self.replica.require_level(SERVICE_TOKENS_SINCE).await?;
         let code = OneTimeCode::init_with(|bytes| self.entropy.fill(bytes));
-        let response = self.seal(&code, &new)?;
+        let secret = if self.replica.has_level(SAFE_DEFAULTS_SINCE)? { secret } else { None };
+        let response = OneTimeResponse { secret, ..self.seal(&code, &new)? };
         let info = OneTimeInfo { path: new.path.to_owned(), ..OneTimeInfo::of(&response) };
         let put = PutOneTime { response, replaces };
         if replaces.is_none() {
@@ -182,6 +202,9 @@ impl OneTimeStore {
         audit: &mut AuditContext,
     ) -> Result<bool, AppError> {
         audit.set_name(&row.accessor.to_string());
+        if let Some(secret) = &row.secret {
+            audit.set_supplied([(secret.path.clone(), None)]);
+        }
         let command = Command::TakeOneTime(TakeOneTime { fingerprint: row.fingerprint });
         Ok(none_if_missing(self.replica.change(command, audit).await)?.is_some())
     }
@@ -222,7 +245,44 @@ impl OneTimeStore {
             created_by: truncated(new.created_by)?,
             wrapped_accessor: new.wrapped_accessor,
             owner: self.owner(&new.creator, new.wrapped_accessor)?,
+            makers: self.makers(&new.creator)?,
+            secret: None,
         })
+    }
+
+    /// Only a share has makers. As in Vault, a wrapped response outlives its creator, and so does an invitation's link.
+    fn makers(&self, creator: &Creator<'_>) -> Result<Option<Vec<Maker>>, AppError> {
+        if self.kind != Kind::Share || !self.replica.has_level(SAFE_DEFAULTS_SINCE)? {
+            return Ok(None);
+        }
+        let view = self.replica.view();
+        let mut login = None;
+        let first = match *creator {
+            Creator::Unchanged(_) | Creator::Token(None) => return Ok(None),
+            Creator::UsedToken(token) if token.uses_left() == Some(0) => {
+                login = Some(token.grant.clone());
+                token.grant.parent
+            }
+            Creator::UsedToken(token) => Some(TokenParent::Service(token.grant.accessor)),
+            Creator::Token(Some(fingerprint)) => {
+                Some(find_bearer(&*view, &fingerprint)?.ok_or(Refusal::TokenParentGone)?.as_parent())
+            }
+        };
+        let mut chain = ancestors(&*view, first)?.ok_or(Refusal::TokenParentGone)?;
+        let mut makers = Vec::from_iter(chain.iter().map(|token| Maker::Token(token.as_parent())));
+        if let Some(Bearer::Service(oldest)) = chain.pop() {
+            login = Some(oldest.grant);
+        }
+        if let Some(login) = login.filter(|login| login.is_login)
+            && let Some(mount) = login_mount(&login)
+            && let Some(row) =
+                cluster_settings::get(&*view, &mount, SettingKind::Mount, &AuthName::default())?
+            && let ClusterSetting::Mount(enabled) = row.setting
+            && let Some((kind, name)) = login_role(&login, enabled.method)
+        {
+            makers.push(Maker::Source { mount, kind, name });
+        }
+        Ok(Some(makers))
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use hyperion_vault_audit::{AccessEffect, AuditContext};
+use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
 use hyperion_vault_core::limits::CREDENTIAL_BYTES_MAX;
 use hyperion_vault_core::policy::Principal;
@@ -10,6 +11,7 @@ use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::service_token::{Accessor, ServiceToken};
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::table::identities;
+use hyperion_vault_core::state::table::one_time::SharedSecret;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::{OneTimeCode, Plaintext};
 use zeroize::Zeroizing;
@@ -27,6 +29,7 @@ const LIFETIME_DEFAULT: Seconds = Seconds::new(86_400);
 pub struct NewShare {
     value: Plaintext,
     lifetime: Seconds,
+    secret: Option<SharedSecret>,
 }
 
 impl NewShare {
@@ -39,7 +42,22 @@ impl NewShare {
             let max = LIFETIME_MAX.get();
             return Err(AppError::Invalid(format!("expires_in_secs must be from 1 to {max}")));
         }
-        Ok(NewShare { value, lifetime })
+        Ok(NewShare { value, lifetime, secret: None })
+    }
+
+    /// Names the secret that the value was read from, for the list of shares and the audit log. The value `has_keys` if
+    /// it is a JSON object with the keys of a map or login.
+    #[must_use]
+    pub fn of_secret(self, path: &FullPath, has_keys: bool) -> NewShare {
+        NewShare { secret: Some(SharedSecret { path: path.to_string(), has_keys }), ..self }
+    }
+}
+
+impl FoundOneTime {
+    /// See [`NewShare::of_secret`].
+    #[must_use]
+    pub fn has_keys(&self) -> bool {
+        self.row.secret.as_ref().is_some_and(|secret| secret.has_keys)
     }
 }
 
@@ -69,6 +87,8 @@ impl Shares {
         new: NewShare,
         audit: &mut AuditContext,
     ) -> Result<Share, AppError> {
+        let secret = new.secret;
+        audit.set_supplied(secret.iter().map(|secret| (secret.path.clone(), None)));
         let new = NewOneTime {
             content: &new.value,
             ttl: new.lifetime,
@@ -77,7 +97,7 @@ impl Shares {
             creator: used_token.as_ref().map_or(Creator::Token(Some(maker.fingerprint)), Creator::UsedToken),
             wrapped_accessor: None,
         };
-        let IssuedOneTime { code, info } = self.0.put(new, None, Some(audit)).await?;
+        let IssuedOneTime { code, info } = self.0.put_of(secret, new, None, Some(audit)).await?;
         Ok(Share { code, expires_at: info.created_at.plus(info.ttl) })
     }
 

@@ -3,7 +3,7 @@
 use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
 use hyperion_vault_auth::form::Form;
 use hyperion_vault_auth::transition::AT_SOURCE;
-use hyperion_vault_auth::{Declaration, Route, token_fields};
+use hyperion_vault_auth::{Declaration, END_LOGINS, Route, token_fields};
 use hyperion_vault_core::auth::{AuthMethod, SettingKind};
 use hyperion_vault_engine::{Field, FieldKind, Inputs, join};
 
@@ -37,7 +37,7 @@ const ROUTES: &[Route] = &[
     Route::new(Delete, "users/{}", SettingKind::User),
     Route::new(Write, "users/{}/password", SettingKind::User)
         .ignoring(&USER_FIELDS)
-        .with_fields(UserFields::FIELDS),
+        .with_fields(join!(UserFields::FIELDS, [END_LOGINS].as_slice())),
     Route::new(Write, "users/{}/policies", SettingKind::User).ignoring(&USER_FIELDS).with_fields(POLICIES),
 ];
 

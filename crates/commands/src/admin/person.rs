@@ -47,7 +47,7 @@ pub(super) struct Enable {
     name: String,
 }
 
-/// Change your own password, after logging in with it.
+/// Change your own password, after logging in with it. Your other logins end.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault user passwd")]

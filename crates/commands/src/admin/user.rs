@@ -89,7 +89,7 @@ struct ShowUser {
 
 /// Change a user's policies, roles or token limits.
 ///
-/// The change applies from the next login. Tokens that the user already has keep their policies and roles.
+/// Removals and restrictions apply to the user's tokens at once. What you add applies from the next login.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault user edit ada --add-policy billing --remove-role shop")]
@@ -106,7 +106,7 @@ struct EditUser {
 
 /// Set a new password for a user.
 ///
-/// Tokens that the user already has stay valid.
+/// The user's logins end, with their child tokens, web UI sessions, leases and unopened shares.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault user reset-password ada --generate")]

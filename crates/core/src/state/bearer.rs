@@ -104,6 +104,15 @@ impl Bearer {
         }
     }
 
+    /// Returns how a child refers to the token.
+    #[must_use]
+    pub fn as_parent(&self) -> TokenParent {
+        match self {
+            Bearer::Named(token) => TokenParent::Named(token.fingerprint),
+            Bearer::Service(token) => TokenParent::Service(token.grant.accessor),
+        }
+    }
+
     pub(super) fn parent(&self) -> Option<TokenParent> {
         match self {
             Bearer::Named(_) => None,

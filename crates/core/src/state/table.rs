@@ -44,6 +44,7 @@ pub mod secrets;
 pub(crate) mod service_token_children;
 pub mod service_tokens;
 pub mod sessions;
+pub mod share_makers;
 pub(crate) mod staged_move;
 pub mod timeline;
 pub mod token_fingerprints;
@@ -101,6 +102,7 @@ pub enum Tag {
     AppRoleIds = 42,
     SecretIds = 43,
     SecretIdFingerprints = 44,
+    ShareMakers = 45,
     Receipts = 48,
     ReceiptQueue = 49,
     Identities = 50,

@@ -23,6 +23,7 @@ mod renewal;
 mod request_options;
 mod roles_and_policies;
 mod scan;
+mod taking_away;
 mod token_limits;
 mod tool_requests;
 mod wrapping;

@@ -1,5 +1,6 @@
 //! Caches the compiled ACL for each combination of policies and roles that tokens hold.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use hyperion_vault_core::auth::KvMount;
@@ -18,6 +19,7 @@ use hyperion_vault_core::token::Token;
 
 use super::templated_acls::variants::{Unknowns, Variant};
 use super::templated_acls::{Rules, TemplatedAcls, TemplatedRules};
+use crate::access::held_rights::HeldRights;
 use crate::access::identity::{IdentityReader, identity_policies, with_temporary_roles};
 use crate::access::previews::PreviewRules;
 use crate::access::roles::mounts_of;
@@ -125,29 +127,35 @@ impl ServiceAcls {
         view: &View,
         grants: &GrantVerifier,
     ) -> Result<Option<Arc<Acl>>, AppError> {
-        self.filled(Names::new(policies, roles, entity), entity, view, grants)
+        self.filled(Names::new(policies, roles, entity), &[], entity, view, grants)
     }
 
-    /// Keeps the restrictions of the entity's lapsed groups, so that waiting never widens access.
+    /// Applies the restrictions of further policies, and those of the entity's lapsed groups, so that waiting never widens
+    /// access.
     fn filled(
         &self,
         names: Names,
+        restricting: &[PolicyName],
         entity: Option<&ResolvedEntity>,
         view: &View,
         grants: &GrantVerifier,
     ) -> Result<Option<Arc<Acl>>, AppError> {
-        let Some(member) = entity.filter(|resolved| resolved.entity.lapsed_groups().next().is_some()) else {
+        let mut further = BTreeSet::from_iter(restricting.iter().cloned());
+        if let Some(member) = entity.filter(|resolved| resolved.entity.lapsed_groups().next().is_some()) {
+            let Some(lapsed) = IdentityReader::new(view, grants).lapsed_policies(&member.entity)? else {
+                return Ok(None);
+            };
+            further.extend(lapsed);
+        }
+        further.retain(|name| names.all_policies().all(|held| held != name));
+        if further.is_empty() {
             return self.exactly(names, entity, view, grants);
-        };
-        let Some(mut lapsed) = IdentityReader::new(view, grants).lapsed_policies(&member.entity)? else {
-            return Ok(None);
-        };
-        lapsed.retain(|name| names.all_policies().all(|held| held != name));
-        let mut former = names.clone();
-        former.identity_policies.extend(lapsed);
+        }
+        let mut ceiling = names.clone();
+        ceiling.identity_policies.extend(further);
         let own = self.exactly(names, entity, view, grants)?;
-        let former = self.exactly(former, entity, view, grants)?;
-        Ok(own.zip(former).map(|(own, former)| Arc::new(own.limited_by(former))))
+        let ceiling = self.exactly(ceiling, entity, view, grants)?;
+        Ok(own.zip(ceiling).map(|(own, ceiling)| Arc::new(own.limited_by(ceiling))))
     }
 
     fn exactly(
@@ -166,21 +174,24 @@ impl ServiceAcls {
 
     /// Like [`ServiceAcls::of`], with the rules of a preview's job and the grants that are in force. The grants only add
     /// to the token's rights.
-    pub fn with_temporary(
+    pub fn of_held(
         &self,
-        (policies, roles, previews): (&PolicyNames, &[RoleName], &PreviewRules),
+        held: &HeldRights,
+        previews: &PreviewRules,
         temporary: &[TemporaryGrant],
         entity: Option<&ResolvedEntity>,
         view: &View,
         grants: &GrantVerifier,
     ) -> Result<Option<Arc<Acl>>, AppError> {
+        let HeldRights { policies, roles, restricting, is_provisional: _ } = held;
         let names =
             |roles: &[RoleName]| Names { previews: previews.clone(), ..Names::new(policies, roles, entity) };
-        let lasting = self.filled(names(roles), entity, view, grants)?;
+        let lasting = self.filled(names(roles), restricting, entity, view, grants)?;
         if temporary.is_empty() {
             return Ok(lasting);
         }
-        let all = self.filled(names(&with_temporary_roles(roles, temporary)), entity, view, grants)?;
+        let all =
+            self.filled(names(&with_temporary_roles(roles, temporary)), restricting, entity, view, grants)?;
         let mut in_force = Vec::new();
         for grant in temporary {
             in_force.extend(roles::get(&**view, &grant.role)?.map(|role| GrantInForce::new(grant.id, &role)));

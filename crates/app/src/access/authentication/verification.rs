@@ -23,7 +23,7 @@ use hyperion_vault_core::token::TokenFingerprint;
 use super::{
     Authenticator, BOOTSTRAP_TOKEN_BYTES_MAX, PresentedToken, REVOKED_OR_EXPIRED, TokenError, entities,
 };
-use crate::access::identity::Moment;
+use crate::access::identity::{IdentityReader, Moment};
 use crate::access::previews::PreviewRules;
 use crate::access::service_tokens::SESSION_PATH;
 use crate::access::token_source;
@@ -219,9 +219,9 @@ impl Authenticator {
         let entity = resolved.as_ref().map(|resolved| entities::caller_entity(&resolved.entity, &found));
         let identity = resolved.as_ref().map(|resolved| &resolved.entity);
         let source = token_source::of_token(&**view, &self.grants, &found, identity)?.map(Arc::new);
-        let token = TokenName::parse(&grant.accessor.to_string()).map_err(AppError::internal)?;
+        let name = TokenName::parse(&grant.accessor.to_string()).map_err(AppError::internal)?;
         let principal = |acl| Principal {
-            token,
+            token: name,
             fingerprint,
             named_roles: None,
             source,
@@ -235,12 +235,16 @@ impl Authenticator {
         let temporary = self.temporary_grants(view, resolved.as_ref(), now)?;
         let previews = PreviewRules::for_cache(unrecorded, view, &self.grants, grant)?;
         let lacks_project = previews.is_none();
-        let names = (&grant.policies, grant.roles.as_slice(), &previews.unwrap_or_default());
+        let held = self.service_acls.held_by(token, now, IdentityReader::new(view, &self.grants))?;
+        let held = held.ok_or(TokenError::Refused("rights of the login cannot be determined"))?;
+        let previews = previews.unwrap_or_default();
         let acl =
-            self.service_acls.with_temporary(names, &temporary, resolved.as_ref(), view, &self.grants)?;
+            self.service_acls.of_held(&held, &previews, &temporary, resolved.as_ref(), view, &self.grants)?;
         let principal = principal(acl.ok_or(TokenError::Refused("altered policy or role row"))?);
-        let is_provisional =
-            !has_lasting_source || lacks_project || (grant.entity.is_some() && resolved.is_none());
+        let is_provisional = !has_lasting_source
+            || lacks_project
+            || held.is_provisional
+            || (grant.entity.is_some() && resolved.is_none());
         let memory_owner = MemoryOwner::of(&owners::for_creator(&**view, &found.bearer)?);
         Ok(Some(Verified { principal, found, memory_owner, is_provisional, temporary }))
     }

@@ -7,6 +7,7 @@ use hyperion_vault_core::identity::{
     Alias, CONFIRMED_GROUPS_SINCE, Identity, IdentityId, IdentityKind, IdentityName, ResolvedEntity,
     UNCONFIRMED_MAX,
 };
+use hyperion_vault_core::policy::fold_case;
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_core::service_token::{TokenGrant, TokenText};
 use hyperion_vault_core::state::table::timeline::STEP_MS_MAX;
@@ -175,6 +176,7 @@ impl IdentityReader<'_> {
             former.iter().for_each(|group| entity.lapse_group(*group, accessor));
             if let Some(alias) = entity.alias_at_mut(accessor) {
                 alias.reported_groups = Some(Vec::new());
+                alias.mapped_groups = None;
             }
             return Ok(());
         };
@@ -195,6 +197,11 @@ impl IdentityReader<'_> {
                 None if !may_join => {}
                 recorded => *recorded = recorded_names(reported),
             }
+            let current = BTreeSet::from_iter(names.iter().map(|name| fold_case(name)));
+            if let Some(mapped) = &mut alias.mapped_groups {
+                mapped.retain(|name| current.contains(&fold_case(name.as_str())));
+            }
+            alias.mapped_groups.take_if(|mapped| mapped.is_empty());
         }
         if former.is_empty() && current.is_empty() { Ok(()) } else { self.confirm(entity, accessor, now) }
     }

@@ -154,7 +154,7 @@ pub(crate) fn user_mapping(
     Ok(user_mappings(reader, mount, alias)?.into_iter().next())
 }
 
-fn setting<S: MethodSetting>(
+pub(super) fn setting<S: MethodSetting>(
     reader: &IdentityReader<'_>,
     mount: &AuthName,
     name: &AuthName,

@@ -27,7 +27,7 @@ impl Logins {
             IdentityReader::new(&self.replica.view(), &self.grants).find(IdentityKind::Entity, alias)?;
         // The requirement of a second factor ends with the entity.
         let is_admitted = entity.is_some_and(|entity| !entity.identity.is_disabled);
-        Ok(is_admitted.then_some(VerifiedUser { mounted, name, hash: digest }))
+        Ok(is_admitted.then_some(VerifiedUser { mounted, name, hash: digest, login: None }))
     }
 
     /// Finds the auth method whose user has this ticket. It may have moved since the ticket was written.

@@ -23,6 +23,7 @@ use hyperion_vault_core::token_limits::{
 };
 use zeroize::Zeroizing;
 
+use super::lifetime::with_default_max;
 use super::{LoginError, Logins, MountedAuthMethod, Origin};
 use crate::access::identity::{DirectoryAnswer, EntityLogin, IdentityReader, LoginAlias, entity_disabled};
 use crate::access::service_tokens::{IssuedServiceToken, signed_issue};
@@ -69,6 +70,7 @@ impl Logins {
         answers: Vec<DirectoryAnswer>,
         audit: &mut AuditContext,
     ) -> Result<IssuedServiceToken, LoginError> {
+        verified.token = with_default_max(verified.token, mounted.mount(), verified.alias.is_person);
         let mut groups = None;
         if let Some(names) = &verified.groups {
             let (token, memberships) = self.with_groups(mounted, verified.token, names)?;
@@ -306,7 +308,7 @@ pub(super) fn login_limits(
 }
 
 /// Truncates `text` to the token text limit and replaces control characters with spaces.
-fn truncate_text(text: &str) -> TokenText {
+pub(super) fn truncate_text(text: &str) -> TokenText {
     if let Ok(valid) = TokenText::parse(text) {
         return valid;
     }

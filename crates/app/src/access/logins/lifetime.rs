@@ -1,6 +1,8 @@
 //! How long a person's login can outlast their account at an identity provider or in a directory.
 
-use hyperion_vault_core::auth::{AuthMount, AuthName, ClusterSetting, SettingKind, TokenSettings};
+use hyperion_vault_core::auth::{
+    AuthMethod, AuthMount, AuthName, ClusterSetting, SettingKind, TokenSettings,
+};
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::duration;
@@ -33,7 +35,8 @@ impl LoginLifetime {
     ) -> Result<Option<LoginLifetime>, AppError> {
         let is_outside = role.is_for_people() && role.kind() != SettingKind::User;
         let Some(token) = role.token_settings().filter(|_| is_outside).cloned() else { return Ok(None) };
-        let limits = login_limits(&token, mount, None, Timestamp::EPOCH)?;
+        let limits =
+            login_limits(&with_default_max(token.clone(), mount, true), mount, None, Timestamp::EPOCH)?;
         let first = limits.expires_at.map(|end| end.since(Timestamp::EPOCH));
         let total = limits.max_ttl.into_iter().chain(limits.explicit_max_ttl).min();
         Ok(Some(if role.kind() == SettingKind::JwtRole {
@@ -93,6 +96,17 @@ impl Logins {
         let Some(setting) = self.settings.get(mounted.name(), kind, role)? else { return Ok(None) };
         LoginLifetime::of((mounted.name(), mounted.mount()), role, &setting)
     }
+}
+
+/// Ends the login of a provider's or directory's person after a working day, unless the role or mount has a limit.
+pub(super) fn with_default_max(token: TokenSettings, mount: &AuthMount, is_person: bool) -> TokenSettings {
+    let limits =
+        [token.ttl, token.max_ttl, token.explicit_max_ttl, token.period, mount.default_ttl, mount.max_ttl];
+    let has_limit = limits.into_iter().any(|limit| limit > Some(Seconds::ZERO));
+    if has_limit || !is_person || mount.method == AuthMethod::UserPass {
+        return token;
+    }
+    TokenSettings { max_ttl: Some(WORKING_DAY), ..token }
 }
 
 /// Returns the most time that one renewal at a directory may add. An admin who sets a short TTL wants the directory to be

@@ -2,7 +2,7 @@
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::form::Submission;
-use hyperion_vault_auth::{Method, Purpose, Request, Response, Route, Verb, groups};
+use hyperion_vault_auth::{AuthError, END_LOGINS, Method, Purpose, Request, Response, Route, Verb, groups};
 use hyperion_vault_core::auth::{AuthName, JwtRole, SettingKind};
 use hyperion_vault_core::policy::canonical;
 use hyperion_vault_core::policy::{Acl, Capability, Principal, Requirement, call};
@@ -101,11 +101,18 @@ impl Logins {
         let mut others = declared.to_vec();
         others.retain(|field| field.name != JwtRole::MERGE_REQUESTS_FIELD);
         self.replica.require_field_levels(&others, fields).await?;
+        let has_flag = declared.iter().any(|field| field.name == END_LOGINS.name);
+        let ends_logins = (kind, verb) == (SettingKind::User, Verb::Write)
+            && (mode == Mode::Form
+                || (has_flag && fields.flag(END_LOGINS.name).map_err(AuthError::from)? == Some(true)));
         let key = (mount, kind, name);
         let mut target =
             RouteTarget { logins: self, permit, route, declared, key, fields, mode, audit, warnings };
         let response = self.run_route((method, entry.mounted), &mut target).await?;
         let RouteTarget { warnings, .. } = target;
+        if ends_logins && self.has_new_password(mount, name, &former)? {
+            Box::pin(self.end_logins(mount, name, None, audit)).await?;
+        }
         if verb != Verb::Read && matches!(route.purpose, Purpose::Setting(_)) {
             self.warn_of_renewals(entry.mounted, (kind, name), &former).await;
         }
@@ -120,6 +127,12 @@ impl Logins {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         self.settings.check_row_manageable((mount, kind, name), caller)?;
+        if kind == SettingKind::Group
+            && self.settings.exists(mount, kind, name)?
+            && let Some(method) = self.settings.mount(mount)?
+        {
+            self.mfa_config()?.check_mapping_not_named(&method, name)?;
+        }
         match purpose {
             Purpose::Transition => self.settings.end_transition(mount, audit).await?,
             _ => self.settings.end_fallback((mount, kind, name), audit).await?,

@@ -16,7 +16,7 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::token_limits::MountLimits;
 
 use super::host::MountHost;
-use super::lifetime::increment_max;
+use super::lifetime::{increment_max, with_default_max};
 use super::sessions::Standing;
 use super::{LoginError, Logins, MountedAuthMethod, PresentedCertificates};
 use crate::access::identity::IdentityReader;
@@ -69,7 +69,8 @@ impl Logins {
         Box::pin(self.update_groups(&mounted, verified.as_ref(), grant, audit)).await?;
         let increment_max = verified.as_ref().and_then(|verified| increment_max(&verified.token, &mount));
         let token = verified.map(|verified| verified.token).or_else(|| source.token_settings().cloned());
-        Ok((((&mount).into(), token.ok_or_else(gone)?), increment_max))
+        let token = with_default_max(token.ok_or_else(gone)?, &mount, source.is_for_people());
+        Ok((((&mount).into(), token), increment_max))
     }
 
     /// `verified` must have its user mapping.
@@ -120,7 +121,8 @@ pub(crate) fn current_login_limits(
     grant: &TokenGrant,
 ) -> Result<(MountLimits, TokenSettings), AppError> {
     let (_, mount, source) = find_source(settings, grant)?;
-    Ok(((&mount).into(), source.token_settings().ok_or_else(gone)?.clone()))
+    let token = source.token_settings().ok_or_else(gone)?.clone();
+    Ok(((&mount).into(), with_default_max(token, &mount, source.is_for_people())))
 }
 
 /// Returns the name and record of the auth method, and the role or user.

@@ -23,6 +23,7 @@ impl Logins {
         audit: &mut AuditContext,
     ) -> Result<IssuedServiceToken, LoginError> {
         let host = MountHost::new(self, mounted.name()).for_login(origin.path);
+        let before = self.before_password_login(mounted);
         let verified = self.verify(mounted, &host, credential, origin, audit).await;
         if let Some(statement) = host.statement() {
             let admitted_by = host.selected_role().filter(|_| verified.is_ok());
@@ -31,7 +32,10 @@ impl Logins {
         let issued = match verified {
             Ok(verified) => {
                 host.name_claimant(&verified.alias.name);
-                self.issue(mounted, origin, verified, audit).await
+                let user = verified.role.clone();
+                let issued = self.issue(mounted, origin, verified, audit).await;
+                self.refuse_former_password(mounted.name(), &user, before.as_ref())?;
+                issued
             }
             Err(error) => Err(error),
         };

@@ -8,7 +8,7 @@ use hyperion_vault_core::permissions::Permissions;
 use hyperion_vault_core::policy::Permit;
 use hyperion_vault_core::policy::call::{CreateToken, TokenKind};
 use hyperion_vault_core::service_token::{
-    Accessor, CHOSEN_IDS_SINCE, RENEWAL_CHECKS_SINCE, TokenGrant, TokenMetadata, TokenParent, TokenText,
+    Accessor, CHOSEN_IDS_SINCE, RENEWAL_CHECKS_SINCE, TokenGrant, TokenMetadata, TokenText,
 };
 use hyperion_vault_core::state::command::{IssueServiceToken, TokenCharge, TokenPurpose};
 use hyperion_vault_core::state::table::policies;
@@ -19,9 +19,9 @@ use hyperion_vault_core::token_limits::{
     LimitSources, ParentLimits, RequestedLimits, SYSTEM_TTL_MAX, for_batch_token,
 };
 
+use super::permissions::held_by_named;
 use super::{ChosenId, IssuedServiceToken, ServiceTokens, capped_warning, entity_alias};
 use crate::access::auth_mounts::TOKEN_MOUNT;
-use crate::access::authentication::ServiceAcls;
 use crate::access::identity::IdentityReader;
 use crate::access::roles::assignment::{RoleReader, check_constraints};
 use crate::access::tokens::marked_token;
@@ -213,10 +213,7 @@ impl ServiceTokens {
         ownership.creates_for = None;
         let resolved = grant.entity.and_then(|id| IdentityReader::new(&view, &self.grants).resolve(id).ok());
         let entity = resolved.map(|resolved| resolved.entity);
-        Ok(TokenCharge {
-            ownership,
-            purpose: ServiceAcls::default().login_purpose(grant, entity, &view, &self.grants)?,
-        })
+        Ok(TokenCharge { ownership, purpose: self.acls.login_purpose(grant, entity, &view, &self.grants)? })
     }
 
     /// Returns the new token's grant, and a warning if its TTL was capped.
@@ -228,7 +225,12 @@ impl ServiceTokens {
         fingerprint: TokenFingerprint,
     ) -> Result<(TokenGrant, Option<String>), AppError> {
         let now = self.now()?;
+        let held = match issuer.parent {
+            Bearer::Named(token) => held_by_named(token),
+            Bearer::Service(token) => self.held_by(token)?,
+        };
         let Permissions { policies, roles } = issuer.permissions(
+            held,
             role,
             request,
             RoleReader { rows: &*self.replica.view(), grants: &self.grants },
@@ -259,7 +261,7 @@ impl ServiceTokens {
             is_renewable: limits.expires_at.is_some()
                 && role.is_renewable
                 && request.is_renewable != Some(false),
-            parent: (!role.is_orphan).then(|| as_parent(issuer.parent)),
+            parent: (!role.is_orphan).then(|| issuer.parent.as_parent()),
             entity: issuer.entity().filter(|_| !role.is_orphan),
             allowed_ips: issuer.bound_cidrs(role),
             chosen_id: request.id.as_ref().map(ChosenId::digest),
@@ -282,7 +284,7 @@ impl ServiceTokens {
 
     fn parent_limits(&self, parent: &Bearer) -> Result<ParentLimits, AppError> {
         // A token expires with its ancestors, even if it has no expiry of its own.
-        let chain = ancestors(&*self.replica.view(), Some(as_parent(parent)))?;
+        let chain = ancestors(&*self.replica.view(), Some(parent.as_parent()))?;
         Ok(ParentLimits {
             expires: chain.is_none_or(|chain| chain.iter().any(|token| token.expires_at().is_some())),
             has_use_limit: matches!(parent, Bearer::Service(token) if token.grant.uses_max.is_some()),
@@ -313,13 +315,6 @@ pub(crate) fn signed_issue(
         entity_change: None,
         charge: Some(charge),
     })
-}
-
-fn as_parent(token: &Bearer) -> TokenParent {
-    match token {
-        Bearer::Named(token) => TokenParent::Named(token.fingerprint),
-        Bearer::Service(token) => TokenParent::Service(token.grant.accessor),
-    }
 }
 
 fn text(field: &str, text: &str) -> Result<TokenText, AppError> {

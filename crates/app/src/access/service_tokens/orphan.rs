@@ -8,12 +8,12 @@ use hyperion_vault_core::state::command::{OrphanTokens, OrphanedToken};
 use hyperion_vault_core::state::table::service_tokens;
 use hyperion_vault_core::state::{Bearer, Command};
 
-use super::{SESSION_PATH, ServiceTokens, TokenRef};
+use super::{OnShares, SESSION_PATH, ServiceTokens, TokenRef};
 use crate::error::AppError;
 
 impl ServiceTokens {
     /// Detaches the token's children, then revokes it. Its web UI sessions and batch tokens end with it, and so does a
-    /// child that is created or renewed meanwhile.
+    /// child that has lost rights, or is created or renewed meanwhile.
     ///
     /// # Errors
     /// [`AppError::Invalid`] if the token is not valid.
@@ -40,7 +40,7 @@ impl ServiceTokens {
             let tokens = tokens.collect::<Result<_, _>>()?;
             self.replica.change(Command::OrphanTokens(OrphanTokens { tokens }), audit).await?;
         }
-        self.revoke_token(&token, audit).await.map(drop)
+        self.revoke_token(&token, OnShares::End, audit).await.map(drop)
     }
 
     fn orphaned(&self, accessor: Accessor) -> Result<Option<OrphanedToken>, AppError> {
@@ -48,6 +48,10 @@ impl ServiceTokens {
             return Ok(None);
         };
         if token.grant.path.as_str() == SESSION_PATH || token.grant.is_batch() {
+            return Ok(None);
+        }
+        // Without its parent, it would get back the rights that it has lost.
+        if !self.held_by(&token)?.are_as_issued(&token.grant) {
             return Ok(None);
         }
         token.grant.parent = None;

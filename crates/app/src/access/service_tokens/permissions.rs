@@ -7,33 +7,38 @@ use hyperion_vault_core::policy::{DEFAULT_POLICY, Policy, fold_case};
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::state::Bearer;
 use hyperion_vault_core::state::table::policies;
+use hyperion_vault_core::token::Token;
 use hyperion_vault_engine::glob;
 
 use super::TokenRequest;
 use super::create::Issuer;
+use crate::access::held_rights::HeldRights;
 use crate::access::roles::assignment::RoleReader;
 use crate::error::AppError;
 
-fn held_by(token: &Bearer) -> Permissions {
-    match token {
-        Bearer::Named(token) if token.permissions.has_built_in_admin() => {
-            Permissions { roles: Vec::new(), policies: PolicyNames::root() }
-        }
-        _ => Permissions { roles: token.roles().to_vec(), policies: token.policies().clone() },
+pub(super) fn held_by_named(token: &Token) -> HeldRights {
+    if token.permissions.has_built_in_admin() {
+        return HeldRights { policies: PolicyNames::root(), ..HeldRights::default() };
     }
+    let Permissions { roles, policies } = token.permissions.clone();
+    HeldRights { policies, roles, ..HeldRights::default() }
 }
 
 impl Issuer<'_> {
     /// The rights of a new token. They exceed the parent's only with `sudo`, or through what the token role allows.
     pub(super) fn permissions(
         &self,
+        held: HeldRights,
         role: &TokenRole,
         request: &TokenRequest,
         reader: RoleReader<'_>,
     ) -> Result<Permissions, AppError> {
         let parent = self.parent;
         let has_sudo = self.has_sudo;
-        let own = held_by(self.parent);
+        if role.is_orphan && !has_sudo && !has_allowlist(role) {
+            check_unrestricted(&held.restricting, reader)?;
+        }
+        let own = Permissions { roles: held.roles, policies: held.policies };
         let default = policy_name(DEFAULT_POLICY)?;
         let omits_default = request.no_default_policy || role.token.no_default_policy;
         let mut names =
@@ -83,16 +88,32 @@ fn check_narrowed(parent: &Permissions, child: &Permissions, reader: RoleReader<
         return Err(AppError::Invalid("child roles must be subset of parent".to_owned()));
     }
     for name in parent.policies.iter().filter(|name| !child.policies.contains(name)) {
-        let stored = reader.grants.verified(policies::get(reader.rows, name)?)?;
-        let restriction =
-            |text: &str| Policy::parse(text).map_or(Some("deny rules"), |policy| policy.restriction());
-        if let Some(restriction) = stored.and_then(|stored| restriction(&stored.text)) {
+        if let Some(restriction) = restriction_in(name, reader)? {
             return Err(AppError::Invalid(format!(
                 "a child with roles must keep the policy {name}, which has {restriction}"
             )));
         }
     }
     Ok(())
+}
+
+/// An orphan would escape the restrictions that its creator has gained since the login.
+fn check_unrestricted(restricting: &[PolicyName], reader: RoleReader<'_>) -> Result<(), AppError> {
+    for name in restricting {
+        if let Some(restriction) = restriction_in(name, reader)? {
+            return Err(AppError::Invalid(format!(
+                "this token cannot pass the {restriction} of the policy {name} to an orphan; log in again"
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn restriction_in(name: &PolicyName, reader: RoleReader<'_>) -> Result<Option<&'static str>, AppError> {
+    let stored = reader.grants.verified(policies::get(reader.rows, name)?)?;
+    let restriction =
+        |text: &str| Policy::parse(text).map_or(Some("deny rules"), |policy| policy.restriction());
+    Ok(stored.and_then(|stored| restriction(&stored.text)))
 }
 
 /// `root` replaces all other policies, and only a root token can pass it on.

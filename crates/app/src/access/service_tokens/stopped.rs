@@ -51,8 +51,8 @@ async fn first_warning(
                 && let Some(reason) = check(&token.grant)?
             {
                 return Ok(Some(format!(
-                    "this change stops the renewal of running tokens: {reason}. They work until they expire, and their \
-                     leases end with them, so their clients must log in again. Undoing the change makes them renewable"
+                    "this change stops the renewal of running tokens: {reason}. Their clients must log in again, and \
+                     their leases end when they expire. Undoing the change makes them renewable"
                 )));
             }
         }

@@ -50,7 +50,7 @@ impl Tokens {
                 Command::RevokeToken(RevokeToken { name: token.name.clone() })
             }
             Credential::Token(Bearer::Service(token)) => {
-                Command::RevokeServiceToken(RevokeServiceToken { accessor: token.grant.accessor })
+                Command::RevokeServiceToken(RevokeServiceToken::new(token.grant.accessor))
             }
             Credential::OneTime(row) => Command::TakeOneTime(TakeOneTime { fingerprint: row.fingerprint }),
         };

@@ -87,7 +87,8 @@ struct ShowLoginRole {
 /// Change a login role.
 ///
 /// Fields that you don't name are kept. KEY.NAME=VALUE changes one key of an object such as bound_claims, and
-/// KEY.NAME:=null removes it. Tokens that were already issued keep their policies and roles.
+/// KEY.NAME:=null removes it. The role's tokens lose a removed policy or role at once, and clients get an
+/// added one at their next login.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault auth role edit github shop bound_claims.ref=refs/heads/release")]

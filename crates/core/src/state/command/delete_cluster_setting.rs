@@ -7,6 +7,7 @@ use crate::access_event::AccessEvent;
 use crate::auth::{AuthName, SettingKind};
 use crate::state::sealed::AsStored;
 use crate::state::table::cluster_settings::{self, StoredSetting};
+use crate::state::table::share_makers::{Maker, end_shares};
 use crate::state::table::{meta, secret_ids};
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 use crate::time::Timestamp;
@@ -56,6 +57,8 @@ pub(super) fn delete(
     if found.setting.kind() != SettingKind::Project || meta::feature_level(rows)? < PROJECTS_UNCOUNTED_SINCE {
         meta::note_source_removal(rows)?;
     }
+    let kind = found.setting.kind();
+    end_shares(rows, &Maker::Source { mount: found.mount.clone(), kind, name: found.name.clone() })?;
     found.app_role_id().map_or(Ok(()), |role| secret_ids::orphan(rows, role, now))
 }
 
@@ -83,6 +86,7 @@ mod tests {
             renames: None,
             expand: None,
             mask: None,
+            deleted: None,
         };
         let row = StoredSetting {
             mount: Project::namespace(),

@@ -7,7 +7,8 @@ use crate::limits::{
 };
 use crate::state::table::holdings;
 use crate::state::table::one_time::{self, OneTimeResponse};
-use crate::state::{Effect, Outcome, Refusal, Rows, RowsMut, StateFault};
+use crate::state::table::share_makers::Maker;
+use crate::state::{Effect, Outcome, Refusal, Rows, RowsMut, StateFault, bearer};
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
 use crate::usage::{Owner, Resource};
@@ -32,6 +33,11 @@ impl PutOneTime {
         }
         if one_time::get(rows, &self.response.fingerprint)?.is_some() {
             return Ok(Refusal::OneTimeExists.outcome());
+        }
+        if let Some([Maker::Token(token), ..]) = self.response.makers.as_deref()
+            && !bearer::is_live(rows, Some(*token), now)?
+        {
+            return Ok(Refusal::TokenParentGone.outcome());
         }
         if let Some(replaced) = &self.replaces {
             let found = one_time::get(rows, replaced)?.filter(|response| response.expires_at > now);

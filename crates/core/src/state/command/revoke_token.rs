@@ -5,6 +5,7 @@ use minicbor::{Decode, Encode};
 use crate::name::TokenName;
 use crate::service_token::TokenParent;
 use crate::state::feature_level::REVOCATIONS_SINCE;
+use crate::state::table::share_makers::{Maker, end_shares};
 use crate::state::table::{meta, revocations, role_tokens, service_token_children, tokens};
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 use crate::time::Timestamp;
@@ -30,6 +31,7 @@ impl RevokeToken {
         token.mac = None;
         tokens::put(rows, &token)?;
         role_tokens::remove(rows, &token)?;
+        end_shares(rows, &Maker::Token(TokenParent::Named(token.fingerprint)))?;
         service_token_children::orphan(rows, TokenParent::Named(token.fingerprint), now)?;
         if meta::feature_level(rows)? >= REVOCATIONS_SINCE {
             revocations::put(rows, &token.fingerprint, now)?;

@@ -3,7 +3,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::service_token_end::end;
+use super::service_token_end::{end, revoke};
 use super::{queue_revocations, remove_secret_id, secret_rows, sweep_access};
 use crate::engine_row::LEASE_TABLE;
 use crate::mount::MountId;
@@ -77,7 +77,7 @@ fn count_removed(
 /// Returns `None` if the item does not exist.
 fn free(item: &Item, now: Timestamp, rows: &mut dyn RowsMut) -> Result<Option<()>, StateFault> {
     let removed = match item {
-        Item::Token(accessor) => service_tokens::get(rows, accessor)?.map(|token| end(&token, now, rows)),
+        Item::Token(accessor) => service_tokens::get(rows, accessor)?.map(|token| revoke(&token, now, rows)),
         Item::OneTime(code) => one_time::get(rows, code)?.map(|response| one_time::remove(rows, &response)),
         Item::CubbyholeSecret(name) => secrets::get(rows, name)?
             .filter(|_| matches!(name.mount(), Some(MountId::Cubbyhole(_))))

@@ -4,6 +4,7 @@
 use minicbor::{Decode, Encode};
 
 use super::deadlines::{self, Deadline, ExpiringItem};
+use super::share_makers::{self, Maker};
 use super::{Key, Keyed, Tag, after, holdings, key, record, records};
 use crate::service_token::{Accessor, TokenText};
 use crate::state::{Rows, RowsMut, StateFault, row};
@@ -45,6 +46,24 @@ pub struct OneTimeResponse {
     /// Stored from feature level [`OWNERS_SINCE`](crate::state::OWNERS_SINCE) on.
     #[n(8)]
     pub owner: Option<Owner>,
+    /// What a share ends with, starting with the token that made it. Stored from feature level
+    /// [`SAFE_DEFAULTS_SINCE`](crate::state::SAFE_DEFAULTS_SINCE) on.
+    #[n(9)]
+    pub makers: Option<Vec<Maker>>,
+    /// Stored from feature level [`SAFE_DEFAULTS_SINCE`](crate::state::SAFE_DEFAULTS_SINCE) on.
+    #[n(10)]
+    pub secret: Option<SharedSecret>,
+}
+
+/// The secret from which a share's value was read.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct SharedSecret {
+    /// Its full path at that time.
+    #[n(0)]
+    pub path: String,
+    /// Whether the value is a JSON object with the keys of a map or login.
+    #[n(1)]
+    pub has_keys: bool,
 }
 
 impl OneTimeResponse {
@@ -140,6 +159,7 @@ pub(crate) fn add(rows: &mut dyn RowsMut, response: &OneTimeResponse) -> Result<
         holdings::add(rows, Resource::OneTime, owner, charged_bytes(&response.sealed))?;
     }
     row::put(rows, &response.key(), response)?;
+    share_makers::add(rows, response)?;
     deadlines::put(rows, &response.deadline())?;
     let OneTimeTotals { responses, bytes } = totals(rows)?;
     let bytes = bytes.saturating_add(response.sealed.len() as u64);
@@ -152,6 +172,7 @@ pub(crate) fn remove(rows: &mut dyn RowsMut, response: &OneTimeResponse) -> Resu
         holdings::subtract(rows, Resource::OneTime, owner, charged_bytes(&response.sealed))?;
     }
     rows.remove(&response.key())?;
+    share_makers::remove(rows, response)?;
     deadlines::remove(rows, &response.deadline())?;
     let OneTimeTotals { responses, bytes } = totals(rows)?;
     let bytes = bytes.saturating_sub(response.sealed.len() as u64);

@@ -29,7 +29,7 @@ async fn principals(vault: &Vault) -> Vec<(&'static str, String)> {
     let inner = post(vault, "identity/group", json!({"name": "inner", "member_entity_ids": entity})).await;
     let outer = json!({"name": "outer", "policies": ["no-cards", "other"], "member_group_ids": [inner["data"]["id"]]});
     post(vault, "identity/group", outer).await;
-    // The token keeps the role that the user loses.
+    // The token loses the role with its user.
     let grace = user(vault, "grace", json!({"token_roles": "shop"})).await;
     post(vault, "auth/userpass/users/grace", json!({"token_roles": []})).await;
 
@@ -83,15 +83,12 @@ async fn agrees_with_real_reads_and_names_the_rules() {
             .await
             .contains("own grants read on secret/data/people/ada/*")
     );
-    assert!(reasons(&vault, "who=grace&name=shop/db").await.contains("the existing token"));
+    assert_eq!(get(&vault, "admin/access?who=grace&name=shop/db").await["findings"][0]["allowed"], false);
     vault.expect(Method::GET, "/v1/admin/access?who=nobody&name=a", Value::Null, 404).await;
     vault.expect(Method::GET, "/v1/admin/access?name=a&action=fly", Value::Null, 400).await;
 
     let holders = get(&vault, "admin/access/holders?role=shop").await["subjects"].take();
-    assert_eq!(
-        texts(&holders, "/name"),
-        ["userpass/ada", "userpass/grace", "jwt/deployers", "jwt/job", "nightly"]
-    );
+    assert_eq!(texts(&holders, "/name"), ["userpass/ada", "jwt/deployers", "jwt/job", "nightly"]);
     let holders = get(&vault, "admin/access/holders?policy=other").await["subjects"].take();
     assert_eq!(texts(&holders, "/name"), ["userpass/ada", "inner", "outer", "approle/builder"]);
 }

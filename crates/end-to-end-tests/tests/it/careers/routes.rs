@@ -7,6 +7,7 @@
 mod credentials;
 mod give;
 mod office;
+mod removals;
 mod reports;
 mod requests;
 

@@ -92,6 +92,26 @@ async fn admin_adopts_copies_renames_and_deletes_a_project() {
 }
 
 #[tokio::test]
+async fn owner_restores_a_deleted_environment() {
+    let (vault, admin, mut tab) = start().await;
+    admin
+        .api
+        .json(
+            r#"POST /v1/admin/projects/shop/access {"kind":"person","name":"ada","access":{"blue":"read"}}"#,
+        )
+        .await;
+    let ada = log_in(&admin, "ada").await;
+    tab.open(SHOP).await.lacks("Deleted environments");
+    confirm(&mut tab, &format!("{SHOP}&do=delete&environment=blue"), &[]).await;
+    assert!(!reads(&vault, &ada, "shop/blue").await);
+    tab.open(SHOP).await.shows("Deleted environments");
+    let restore =
+        tab.html.split('"').find(|part| part.contains("do=undelete")).unwrap().replace("&#38;", "&");
+    confirm(&mut tab, &restore, &[]).await.shows("shop-blue-read").lacks("Deleted environments");
+    assert!(reads(&vault, &ada, "shop/blue").await);
+}
+
+#[tokio::test]
 async fn temporary_access_is_given_reviewed_and_ended() {
     let (vault, admin, mut tab) = start().await;
     let ada = log_in(&admin, "ada").await;
@@ -140,10 +160,7 @@ async fn forms_that_take_a_right_offer_to_end_the_rest() {
     }
     admin.shows("the role bank-blue of the login userpass/ada");
     tick(admin.open("/ui/auth-entry?method=userpass&name=ada").await, "roles", "bank-blue", false);
-    admin.press("save", &[]).await.shows("stops the renewal");
-    let next = admin.html.split('"').find(|part| part.starts_with("/ui/kept")).unwrap().replace("&#38;", "&");
-    let tokens = end(admin.open(&next).await.shows("tokens from earlier logins"));
-    admin.press(&tokens, &[]).await;
+    admin.press("save", &[]).await.shows("stops the renewal").lacks("/ui/kept");
     assert!(!reads(&vault, &ada, "bank/blue").await);
 }
 

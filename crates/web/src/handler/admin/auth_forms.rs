@@ -17,7 +17,7 @@ pub(super) const GRANTS: &[Field; 2] = &[
     Field::new(
         "token_policies",
         FieldKind::List,
-        "Changes to this list and to the roles apply at the next login.",
+        "Removed policies and roles end at once. Added ones give access from the next login.",
     )
     .labeled("Policies")
     .keyed("policies"),

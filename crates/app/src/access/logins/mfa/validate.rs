@@ -50,6 +50,7 @@ impl Logins {
         (client, session_max): (IpAddr, Option<Seconds>),
         audit: &mut AuditContext,
     ) -> Result<IssuedServiceToken, LoginError> {
+        let before = self.replica.view();
         let login = self.resume(request_id, audit)?;
         if login.pending.session_max != session_max {
             return Err(ended().into());
@@ -68,7 +69,9 @@ impl Logins {
             Accepted::Enrolled => "second factor enrolled",
         });
         let origin = Origin { path: &pending.path, client, session_max };
+        let user = verified.role.clone();
         let mut issued = self.issue_token(&mounted, origin, verified, answers, audit).await?;
+        self.refuse_former_password(mounted.name(), &user, Some(&before))?;
         if let Accepted::RecoveryCode { left } = accepted {
             issued
                 .warnings

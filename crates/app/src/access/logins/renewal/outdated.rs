@@ -8,6 +8,7 @@ use hyperion_vault_core::state::{Bearer, login_role};
 use super::find_source;
 use crate::access::identity::{IdentityReader, RightsReader};
 use crate::access::logins::Logins;
+use crate::access::logins::current::possible_rights;
 use crate::access::logins::issue::policies;
 use crate::access::service_tokens::TokenRef;
 use crate::error::AppError;
@@ -48,9 +49,8 @@ impl Logins {
                 settings = token;
                 entity = Some(resolved);
             } else if grant.groups.is_some() && grant.unmapped_groups.is_some() {
-                let Some(mounted) = self.mounted(path.as_str())? else { return Ok(None) };
                 settings =
-                    self.possible_rights(reader, (&mounted, &source), &grant)?.pop().unwrap_or(settings);
+                    possible_rights(reader, (&path, &mount), &source, &grant)?.pop().unwrap_or(settings);
             } else {
                 return Ok(None);
             }

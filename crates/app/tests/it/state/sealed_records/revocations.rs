@@ -78,7 +78,7 @@ async fn hash_leaves_the_disk_and_the_revocation_holds() {
         file.push(Ok::<_, ()>(chunk.unwrap()));
     }
     vault.change(Command::RemoveSecretId(RemoveSecretId { role, accessor: REVOKED })).await.unwrap();
-    vault.change(Command::RevokeServiceToken(RevokeServiceToken { accessor: REVOKED })).await.unwrap();
+    vault.change(Command::RevokeServiceToken(RevokeServiceToken::new(REVOKED))).await.unwrap();
     let is_on_disk = || {
         let mut stored = vault.env.disk.rows().into_iter().flat_map(<[_; 2]>::from);
         stored.any(|bytes| bytes.windows(32).any(|part| part == hash.as_bytes()))

@@ -68,7 +68,7 @@ fn service_tokens() -> Vec<Command> {
         Command::RenewServiceToken(renew),
         Command::UseServiceToken(UseServiceToken { accessor: accessor(2) }),
         Command::SweepAccess(SweepAccess {}),
-        Command::RevokeServiceToken(RevokeServiceToken { accessor: accessor(3) }),
+        Command::RevokeServiceToken(RevokeServiceToken::new(accessor(3))),
     ]
 }
 
@@ -83,6 +83,8 @@ fn one_time_responses() -> Vec<Command> {
         created_by: text("ops"),
         wrapped_accessor: Some(accessor(1)),
         owner: None,
+        makers: None,
+        secret: None,
     };
     vec![
         Command::PutOneTime(PutOneTime { response: response(1), replaces: None }),

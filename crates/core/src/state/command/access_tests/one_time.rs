@@ -30,6 +30,8 @@ pub(super) fn response(code: u8) -> OneTimeResponse {
         created_by: text("ops"),
         wrapped_accessor: None,
         owner: None,
+        makers: None,
+        secret: None,
     }
 }
 

@@ -17,7 +17,7 @@ use crate::state::command::{
 };
 use crate::state::feature_level::{
     ACCOUNTS_SINCE, FIRST_FEATURE_LEVEL, HISTORY_SINCE, IDENTITY_SINCE, KNOWN_TOKENS_SINCE, MOUNTS_SINCE,
-    PERMISSIONS_SINCE, QUOTAS_SINCE, SERVICE_TOKENS_SINCE,
+    PERMISSIONS_SINCE, QUOTAS_SINCE, SAFE_DEFAULTS_SINCE, SERVICE_TOKENS_SINCE,
 };
 use crate::state::table::facts::FACTS_SINCE;
 
@@ -63,10 +63,16 @@ levels! {
         entity => since(IDENTITY_SINCE, entity.is_some()),
     }
     RenewServiceToken(SERVICE_TOKENS_SINCE) { accessor, expires_at, mac }
-    RevokeServiceToken(SERVICE_TOKENS_SINCE) { accessor }
+    RevokeServiceToken(SERVICE_TOKENS_SINCE) {
+        accessor,
+        keeps_shares => since(SAFE_DEFAULTS_SINCE, keeps_shares.is_some()),
+    }
     UseServiceToken(SERVICE_TOKENS_SINCE) { accessor }
     SweepAccess(SERVICE_TOKENS_SINCE) {}
-    PutOneTime(SERVICE_TOKENS_SINCE) { response, replaces }
+    PutOneTime(SERVICE_TOKENS_SINCE) {
+        replaces,
+        response => since(SAFE_DEFAULTS_SINCE, response.makers.is_some() || response.secret.is_some()),
+    }
     TakeOneTime(SERVICE_TOKENS_SINCE) { fingerprint }
     OrphanTokens(MOUNTS_SINCE) { tokens }
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{ADA, CALLBACK, Provider};
-use crate::access::{get, log_in, post, post_as, start};
+use crate::access::{get, log_in, post, post_as, start, status};
 use crate::agreement::caller::Caller;
 use crate::engines::wait_until;
 use crate::vault::Vault;
@@ -37,9 +37,25 @@ async fn setup_allows_a_working_day_and_keeps_an_existing_limit() {
         assert_eq!(renewed["auth"]["lease_duration"].as_u64().unwrap().div_ceil(3_600), hours);
     }
 
-    // Earlier releases set no limit.
+    // A role that was written through the Vault API may have no limit.
+    let hours = async || {
+        let login = provider.sign_on_with(("day", ""), ada_in(&["ops"]), 200).await;
+        let renewed = renew(&vault, login["auth"]["client_token"].as_str().unwrap(), 200).await;
+        renewed["auth"]["lease_duration"].as_u64().unwrap().div_ceil(3_600)
+    };
     post(&vault, "auth/day/role/people", json!({"token_max_ttl": 0})).await;
-    setup("--path day --group dev", 0, "lasts up to 32d");
+    for (path, field, expected) in [
+        ("auth/day/role/people", "token_ttl", 768),
+        ("auth/day/role/people", "token_period", 24),
+        ("auth/day/role/people", "token_explicit_max_ttl", 24),
+        ("sys/auth/day/tune", "max_lease_ttl", 24),
+    ] {
+        assert_eq!(hours().await, 10, "before {field}");
+        post(&vault, path, json!({field: "24h"})).await;
+        assert_eq!(hours().await, expected, "{field}");
+        post(&vault, path, json!({field: if field == "max_lease_ttl" { "system" } else { "0" }})).await;
+    }
+    setup("--path day --group dev", 0, "lasts up to 10h");
     assert_eq!(get(&vault, "auth/day/role/people").await["data"]["token_max_ttl"], 0);
 }
 
@@ -54,14 +70,28 @@ async fn a_token_renews_only_while_the_latest_groups_give_its_rights() {
     let demoted = provider.token(ada_in(&["support"])).await;
     assert!(renew(&vault, &old, 400).await.to_string().contains("groups of the latest sign-on"));
     renew(&vault, &demoted, 200).await;
-    provider.cli("access holders --role admin", 0, "admin (old token)");
-    provider.cli("access who-can read shop/db", 0, "the rights of the existing token");
-    Tab::admin(&vault).await.open(&format!("/ui/person?name={ADA}")).await.shows("still hold the role admin");
+    assert_eq!(status(&vault, &old, "admin/lockouts").await, 403);
+    assert_eq!(get(&vault, "admin/access/holders?role=admin").await["old_tokens"], Value::Null);
 
     provider.token(ada_in(&["admins", "unmapped"])).await;
     renew(&vault, &old, 200).await;
     renew(&vault, &demoted, 200).await;
-    assert_eq!(get(&vault, "admin/access/holders?role=admin").await["old_tokens"], Value::Null);
+    assert_eq!(status(&vault, &old, "admin/lockouts").await, 200);
+    assert_eq!(status(&vault, &demoted, "admin/lockouts").await, 403);
+    post(&vault, "auth/oidc/group/admins", json!({"token_roles": []})).await;
+    assert_eq!(status(&vault, &old, "admin/lockouts").await, 403);
+}
+
+#[tokio::test]
+async fn reviews_name_what_only_an_earlier_login_with_another_role_has() {
+    let vault = start();
+    let provider = Provider::start(&vault).await;
+    add_role(&vault, "admins", json!({"bound_claims": {"email": ADA}, "token_roles": "admin"})).await;
+    provider.sign_on_with(("oidc", "admins"), ada_in(&[]), 200).await;
+    provider.token(ada_in(&[])).await;
+    provider.cli("access holders --role admin", 0, "admin (old token)");
+    provider.cli("access who-can read shop/db", 0, "the rights of the existing token");
+    Tab::admin(&vault).await.open(&format!("/ui/person?name={ADA}")).await.shows("still hold the role admin");
 }
 
 #[tokio::test]

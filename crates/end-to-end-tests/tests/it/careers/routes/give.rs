@@ -30,13 +30,12 @@ pub(super) enum Route {
     Password,
     SecretId,
     NamedToken,
-    ChildToken,
     OrphanToken,
     Share,
     WrappedResponse,
 }
 
-pub(super) const ROUTES: [Route; 24] = {
+pub(super) const ROUTES: [Route; 23] = {
     use Route::*;
     [
         UserRole,
@@ -59,7 +58,6 @@ pub(super) const ROUTES: [Route; 24] = {
         Password,
         SecretId,
         NamedToken,
-        ChildToken,
         OrphanToken,
         Share,
         WrappedResponse,
@@ -116,7 +114,6 @@ impl Office<'_> {
             Route::Password => return self.set_password(&role).await,
             Route::SecretId => return self.issue_secret_id(&role).await,
             Route::NamedToken => return self.issue_named_token(&role).await,
-            Route::ChildToken => return self.issue_child(&role).await,
             Route::OrphanToken => return self.issue_orphan(&role).await,
             Route::Share => return self.share(&role).await,
             Route::WrappedResponse => return self.wrap(&role).await,
@@ -179,13 +176,6 @@ impl Office<'_> {
         let name = self.new_name("deployer");
         let issued = self.as_admin("POST tokens", json!({"name": name, "role": role})).await;
         self.issued.push(Credential::named(&name, Kind::Token(text(&issued["token"]))));
-    }
-
-    /// It has their entity, so the reports count it among their own tokens.
-    async fn issue_child(&mut self, role: &str) {
-        let body = json!({"roles": role, "policies": ["default"]});
-        let created = self.as_admin("POST auth/token/create", body).await;
-        self.tokens.push(text(&created["auth"]["client_token"]));
     }
 
     async fn issue_orphan(&mut self, role: &str) {

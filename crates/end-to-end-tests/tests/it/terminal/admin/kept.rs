@@ -65,8 +65,7 @@ fn each_removal_names_the_other_ways_as_far_as_the_caller_may_see() {
         admin.piped(&format!("write sys/policies/acl/{name} policy=-"), rule, 0, "");
     }
     admin.piped("user create bob --role shop-prod-read --policy names", "password", 0, "created");
-    let log_in = || admin.log_in("auth/userpass/login/bob password", "password");
-    let bob = log_in();
+    let bob = admin.log_in("auth/userpass/login/bob password", "password");
     admin.ok("group create night --member bob");
     admin.ok("group create hidden --member bob --policy wide");
     let night = admin.ok("read identity/group/name/night --field id");
@@ -81,7 +80,6 @@ fn each_removal_names_the_other_ways_as_far_as_the_caller_may_see() {
         "a group, role or policy that only an admin can see",
         "a temporary grant of the role shop-prod-read",
         "the group oncall",
-        "tokens from earlier logins, which have the role shop-prod-read",
     ];
     assert_eq!(seen, expected);
     ada.expect("project grant shop bob --none prod --end-kept", 0, "an admin must end this");
@@ -98,10 +96,8 @@ fn each_removal_names_the_other_ways_as_far_as_the_caller_may_see() {
     assert!(kept(&admin, question).is_empty());
     admin.ok("group edit night --remove-policy no");
     bob.ok(READ);
-    admin.expect("group edit night --remove-member bob --end-kept", 0, "through tokens from earlier logins");
-    bob.expect(READ, 4, "");
+    admin.expect("group edit night --remove-member bob --end-kept", 0, "the group hidden");
     assert_eq!(kept(&admin, question), ["the group hidden"]);
-    let bob = log_in();
     bob.ok(READ);
     let listed = admin.ok(&format!("access kept {question}"));
     let (_, offer) = listed.trim().split_once("other access too: hyperion-vault ").unwrap();

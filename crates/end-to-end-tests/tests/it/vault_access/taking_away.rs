@@ -1,0 +1,177 @@
+//! What ends with a right, a password or a token, and what does not. `careers/routes/removals.rs` tries every removal.
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::renewal::write_policies;
+use super::{Api, token};
+use crate::agreement::caller::Caller;
+use crate::backup::{backup, restore};
+use crate::vault::{ADMIN, expect};
+use crate::web_ui::tab::Tab;
+
+const BOB: &str = "auth/userpass/users/bob";
+const PASSWORD: &str = "a-long-password";
+
+impl Api {
+    /// Bob has the policies `shop` and `creator`.
+    async fn with_bob() -> Api {
+        let api = Api::start().await;
+        write_policies(&api).await;
+        let creator = r#"path "auth/token/create*" { capabilities = ["update"] }"#;
+        api.set("sys/policies/acl/creator", json!({"policy": creator})).await;
+        api.set(BOB, json!({"password": PASSWORD, "token_policies": "shop,creator"})).await;
+        for name in ["shop/cards", "flags"] {
+            api.post(ADMIN, &format!("secret/data/{name}"), json!({"data": {"a": "b"}}), 200).await;
+        }
+        api
+    }
+
+    async fn bob(&self) -> String {
+        token(&self.auth("auth/userpass/login/bob", json!({"password": PASSWORD})).await).to_owned()
+    }
+
+    async fn child(&self, parent: &str, route: &str, body: Value) -> String {
+        token(&self.post(parent, &format!("auth/token/{route}"), body, 200).await["auth"]).to_owned()
+    }
+
+    async fn reads(&self, token: &str, name: &str) -> bool {
+        let request = self.0.request(Method::GET, &format!("/v1/secret/data/{name}"));
+        request.header("x-vault-token", token).send().await.unwrap().status() == 200
+    }
+
+    async fn share(&self, token: &str) -> Value {
+        let request = self.0.request(Method::POST, "/v1/shares").bearer_auth(token);
+        expect(request.json(&json!({"value": "v"})), 201).await["code"].take()
+    }
+
+    async fn opens(&self, code: &Value) -> bool {
+        let request = self.0.request(Method::POST, "/v1/shares/open").json(&json!({"code": code}));
+        request.send().await.unwrap().status() == 200
+    }
+}
+
+#[tokio::test]
+async fn a_machine_loses_only_what_its_role_has_lost_and_gets_it_back() {
+    let api = Api::with_bob().await;
+    let role = "auth/approle/role/shop";
+    api.set(role, json!({"role_id": "shop", "token_policies": "shop,flags"})).await;
+    let auth = api.auth("auth/approle/login", api.secret_id(json!({})).await).await;
+    let job = token(&auth);
+    for (policies, expected) in [
+        ("flags", [false, true]),
+        ("shop,flags,no-cards", [false, true]),
+        ("shop,flags", [true, true]),
+        ("shop", [true, false]),
+    ] {
+        api.set(role, json!({"token_policies": policies})).await;
+        assert_eq!(
+            [api.reads(job, "shop/cards").await, api.reads(job, "flags").await],
+            expected,
+            "{policies}"
+        );
+    }
+    let found = api.post(ADMIN, "auth/token/lookup", json!({"token": job}), 200).await;
+    assert_eq!(found["data"]["policies"], json!(["default", "shop"]));
+    let asked =
+        api.post(ADMIN, "sys/capabilities", json!({"token": job, "path": "secret/data/flags"}), 200).await;
+    assert_eq!(asked["capabilities"], json!(["deny"]));
+}
+
+#[tokio::test]
+async fn a_child_keeps_what_its_parent_could_still_give_it() {
+    let api = Api::with_bob().await;
+    api.set("auth/token/roles/job", json!({"allowed_policies": "flags"})).await;
+    let bob = api.bob().await;
+    let job = api.child(&bob, "create/job", json!({})).await;
+    let child = api.child(&bob, "create", json!({})).await;
+    api.set(BOB, json!({"token_policies": "creator"})).await;
+    assert!(api.reads(&job, "flags").await && !api.reads(&child, "shop/cards").await);
+    api.post(&bob, "auth/token/create", json!({"policies": "shop"}), 400).await;
+    api.set(BOB, json!({"token_policies": []})).await;
+    assert!(!api.reads(&job, "flags").await);
+    api.set("auth/token/revoke-orphan", json!({"token": bob})).await;
+    assert!(!api.reads(&job, "flags").await && !api.reads(&child, "shop/cards").await);
+}
+
+#[tokio::test]
+async fn a_restore_leaves_its_caller_an_admin_until_the_user_changes() {
+    let api = Api::with_bob().await;
+    let file = backup(&api.0).await;
+    api.set(BOB, json!({"token_roles": "admin"})).await;
+    let bob = api.bob().await;
+    let request = api.0.request(Method::POST, "/v1/restore").bearer_auth(&bob).body(file);
+    assert_eq!(request.send().await.unwrap().status(), 204);
+    assert!(api.reads(&bob, "flags").await);
+    api.set(BOB, json!({"token_ttl": "2h"})).await;
+    assert!(!api.reads(&bob, "flags").await);
+}
+
+#[tokio::test]
+async fn a_reset_ends_the_logins_and_a_rewrite_does_not() {
+    let api = Api::with_bob().await;
+    api.set("auth/userpass/users/bobby", json!({"password": PASSWORD, "token_policies": "shop"})).await;
+    let other = api.auth("auth/userpass/login/bobby", json!({"password": PASSWORD})).await;
+    let bob = api.bob().await;
+    let shared = api.share(&bob).await;
+    api.set(BOB, json!({"password": PASSWORD, "token_policies": "shop,creator"})).await;
+    api.set(&format!("{BOB}/password"), json!({"password": PASSWORD})).await;
+    let mut admin = Tab::admin(&api.0).await;
+    let form = "/ui/auth-entry?method=userpass&name=bob";
+    admin.open(form).await.press("save", &[]).await;
+    assert!(api.reads(&bob, "shop/cards").await);
+    admin.open(form).await.press("save", &[("password", PASSWORD)]).await;
+    assert!(!api.reads(&bob, "shop/cards").await && !api.opens(&shared).await);
+
+    let [first, second] = [api.bob().await, api.bob().await];
+    let child = api.child(&second, "create", json!({})).await;
+    let change = json!({"current_password": PASSWORD, "new_password": "another-password"});
+    expect(api.0.request(Method::POST, "/v1/account/password").bearer_auth(&child).json(&change), 204).await;
+    assert!(!api.reads(&first, "shop/cards").await);
+    for kept in [&second, &child, token(&other)] {
+        assert!(api.reads(kept, "shop/cards").await);
+    }
+}
+
+#[tokio::test]
+async fn a_share_ends_with_the_revocation_of_its_maker_or_an_ancestor() {
+    let api = Api::with_bob().await;
+    let unrelated = api.share(ADMIN).await;
+    for route in ["revoke", "revoke-self", "revoke-orphan"] {
+        let bob = api.bob().await;
+        let once = api.child(&bob, "create", json!({"num_uses": 1})).await;
+        let child = api.child(&bob, "create", json!({})).await;
+        let shares = [api.share(&bob).await, api.share(&child).await, api.share(&once).await];
+        let caller = if route == "revoke-self" { &bob } else { ADMIN };
+        api.post(caller, &format!("auth/token/{route}"), json!({"token": bob}), 204).await;
+        for code in &shares {
+            assert!(!api.opens(code).await, "{route}");
+        }
+    }
+    let named = json!({"name": "temp", "role": "admin"});
+    let named = api.0.expect(Method::POST, "/v1/tokens", named, 201).await;
+    let shared = api.share(named["token"].as_str().unwrap()).await;
+    let file = backup(&api.0).await;
+    api.0.expect(Method::DELETE, "/v1/tokens/temp", Value::Null, 204).await;
+    assert_eq!(restore(&api.0, "", file).await.status(), 204);
+    assert!(!api.opens(&shared).await && api.opens(&unrelated).await);
+}
+
+#[tokio::test]
+async fn a_share_outlives_a_logout_and_a_last_use_but_not_its_user() {
+    let api = Api::with_bob().await;
+    let bob = api.bob().await;
+    let once = api.child(&bob, "create", json!({"num_uses": 1})).await;
+    let session = Caller::sign_in(&api.0, &bob).await;
+    session.expect("POST /ui/share text=v&life=3600", 200).await;
+    let [last_use, kept, ended] = [api.share(&once).await, api.share(&bob).await, api.share(&bob).await];
+    session.expect("POST /ui/sign-out", 303).await;
+    api.post(&bob, "auth/token/revoke-self", json!({"keep_shares": true}), 204).await;
+    assert!(!api.reads(&bob, "shop/cards").await);
+    assert!(api.opens(&last_use).await && api.opens(&kept).await);
+    let listed = async || api.0.expect(Method::GET, "/v1/shares", Value::Null, 200).await;
+    assert_eq!(listed().await.as_array().unwrap().len(), 2);
+    api.send(ADMIN, "DELETE", BOB, Value::Null, 204).await;
+    assert_eq!(listed().await, json!([]));
+    assert!(!api.opens(&ended).await);
+}
