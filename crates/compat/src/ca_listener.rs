@@ -60,10 +60,6 @@ impl Frontend for CaApi {
         self.0.ignores_invalid_index()
     }
 
-    fn reads_from_leader(&self) -> bool {
-        self.0.reads_from_leader()
-    }
-
     fn quota_target(&self, route: &Route<Endpoint>, call: &mut Call) -> Result<Target, AppError> {
         self.0.quota_target(route, call)
     }

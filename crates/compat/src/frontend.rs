@@ -242,11 +242,6 @@ impl Frontend for VaultApi {
         true
     }
 
-    /// Vault answers every read from its active node, and tools read, merge and write without `cas`.
-    fn reads_from_leader(&self) -> bool {
-        true
-    }
-
     fn quota_target(&self, route: &Route<Endpoint>, call: &mut Call) -> Result<Target, AppError> {
         let path = route.endpoint.path(call.mount(), &call.parameter);
         let has_role = matches!(route.endpoint.operation, Operation::LogIn | Operation::FinishSignOn);

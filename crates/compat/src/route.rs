@@ -159,6 +159,12 @@ pub(crate) fn engine_row(kind: &'static str, declared: &engine::Route) -> Row {
             _ => route.admission,
         },
         freshness: match declared.effect {
+            // An answer on demand, such as OCSP's, would vouch for a certificate that may have been revoked.
+            Effect::Inspect
+                if access == Access::Open && declared.publication != engine::Publication::OnDemand =>
+            {
+                Freshness::Published
+            }
             Effect::Inspect => Freshness::Configurable,
             Effect::Compute => Freshness::Local,
             Effect::Change => Freshness::Applied,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderName, StatusCode};
 use axum::response::Response;
-use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::error::{AppError, Unavailability};
 use hyperion_vault_app::state::replica::request::{self, Basis};
 use hyperion_vault_core::state::table::meta;
 
@@ -15,13 +15,16 @@ use crate::frontend::Frontend;
 use crate::pipeline::Pipeline;
 use crate::query::{parse_number, single};
 use crate::route::{Freshness, Route};
-use crate::strategy::Strategy;
+use crate::strategy::{Strategy, ignores_staleness};
 
 /// In a response, the node's applied log index. In a request, the minimum index required.
 pub(crate) const X_VAULT_INDEX: HeaderName = HeaderName::from_static("x-vault-index");
 
 /// How long to wait for the index in [`X_VAULT_INDEX`]. A healthy follower lags by only milliseconds.
 const INDEX_WAIT_MAX: Duration = Duration::from_secs(2);
+
+const TOO_STALE: &str = "this node has been out of touch with a quorum for longer than VAULT_READ_STALENESS_MAX_SECS, and \
+    may have missed revocations; try another node, restore the quorum, or run `hyperion-vault cluster recover`";
 
 /// The consistency level of a read.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -80,24 +83,28 @@ impl Pipeline {
             Strategy::LocalFirst | Strategy::CatchUp if requested == Some(Consistency::Local) => {
                 Strategy::Local
             }
-            _ if frontend.reads_from_leader() && self.read_consistency != Some(Consistency::Local) => {
-                Strategy::reading_from_leader(route)
-            }
-            strategy => strategy,
+            strategy if self.read_consistency == Some(Consistency::Local) => strategy,
+            _ => Strategy::reading_from_leader(route),
         };
+        let staleness_max = self.read_staleness_max.filter(|_| !ignores_staleness(route));
         let basis =
             if freshness.takes_consistency() && requested.or(default) == Some(Consistency::Linearizable) {
                 self.replica.barrier().await?;
                 Basis::Current
             } else {
-                self.establish_basis(strategy, call).await?
+                self.establish_basis(strategy, staleness_max, call).await?
             };
         request::set_basis(basis);
         call.buffers_body = basis != Basis::Current;
         Ok(())
     }
 
-    async fn establish_basis(&self, strategy: Strategy, call: &mut Call) -> Result<Basis, AppError> {
+    async fn establish_basis(
+        &self,
+        strategy: Strategy,
+        staleness_max: Option<Duration>,
+        call: &mut Call,
+    ) -> Result<Basis, AppError> {
         if self.replica.is_single_node() {
             return Ok(Basis::Current);
         }
@@ -110,13 +117,17 @@ impl Pipeline {
                 Ok(Basis::Optimistic { settings_revision: meta::settings_revision(&*self.replica.view())? })
             }
             Strategy::Optimistic | Strategy::Barrier => self.replica.barrier().await.map(|()| Basis::Current),
-            _ => self.read_basis(strategy, token_needs_current).await,
+            _ => self.read_basis(strategy, staleness_max, token_needs_current).await,
         }
     }
 
-    async fn read_basis(&self, strategy: Strategy, token_needs_current: bool) -> Result<Basis, AppError> {
-        let bound = self.read_staleness_max.filter(|_| strategy != Strategy::Diagnostic);
-        let is_too_stale = || bound.is_some_and(|bound| self.replica.staleness() > bound);
+    async fn read_basis(
+        &self,
+        strategy: Strategy,
+        staleness_max: Option<Duration>,
+        token_needs_current: bool,
+    ) -> Result<Basis, AppError> {
+        let is_too_stale = || staleness_max.is_some_and(|limit| self.replica.staleness() > limit);
         let catches_up = matches!(strategy, Strategy::CatchUp | Strategy::FollowLeader);
         if !catches_up && !token_needs_current && !is_too_stale() {
             return Ok(if strategy == Strategy::LocalFirst { Basis::Local } else { Basis::LocalOnly });
@@ -131,8 +142,9 @@ impl Pipeline {
         }
         match caught_up {
             Ok(true) => Ok(Basis::Current),
-            _ if is_too_stale() => Err(AppError::unavailable(
-                "this node's state is older than VAULT_READ_STALENESS_MAX_SECS allows; try another node",
+            _ if is_too_stale() => Err(AppError::unavailable_because(
+                Unavailability::Quorum,
+                TOO_STALE,
                 "staleness bound exceeded",
             )),
             Err(behind) if token_needs_current => Err(behind),

@@ -49,12 +49,6 @@ pub trait Frontend: Send + Sync + 'static {
         false
     }
 
-    /// Whether clients expect a read to see every acknowledged write, as if there were only one server. Unless the
-    /// request or the server's settings choose a consistency, reads then catch up with the leader, if there is one.
-    fn reads_from_leader(&self) -> bool {
-        false
-    }
-
     /// Returns what the request counts as for rate limit quotas. Called only if there is one, and before authentication.
     ///
     /// # Errors

@@ -47,7 +47,7 @@ pub struct Pipeline {
     pub proxies: ProxyTrust,
     pub replica: Arc<Replica>,
     pub rate_limits: RateLimits,
-    /// The default for reads without `?consistency=`. If `None`, it depends on [`Frontend::reads_from_leader`].
+    /// The default for reads without `?consistency=`. If `None`, they catch up with the leader if one answers.
     pub read_consistency: Option<Consistency>,
     /// Reads fail once this node's state may be older than this.
     pub read_staleness_max: Option<Duration>,

@@ -37,6 +37,8 @@ pub enum Freshness {
     Applied,
     /// Selected by `?consistency=`. Defaults to the server's setting.
     Configurable,
+    /// Like `Configurable`, for CA certificates and published keys, which a node serves however long it is cut off.
+    Published,
     /// Selected by `?consistency=`. Defaults to linearizable.
     Latest,
     /// Like `Configurable`, for an endpoint that computes its result from the local state whatever its method.
@@ -47,7 +49,7 @@ impl Freshness {
     /// Whether the endpoint takes `?consistency=`.
     #[must_use]
     pub fn takes_consistency(self) -> bool {
-        matches!(self, Freshness::Configurable | Freshness::Latest | Freshness::Local)
+        matches!(self, Freshness::Configurable | Freshness::Published | Freshness::Latest | Freshness::Local)
     }
 }
 

@@ -23,9 +23,10 @@ pub(crate) enum Strategy {
 }
 
 impl Strategy {
-    /// Like [`Strategy::of`], for clients that expect a read to see every acknowledged write.
+    /// Like [`Strategy::of`], but a read sees every acknowledged write, including revocations.
     pub(crate) fn reading_from_leader<E>(route: &Route<E>) -> Strategy {
         match Strategy::of(route) {
+            strategy if reports_status(route) => strategy,
             // Encrypting and signing read no stored value, and stay local.
             Strategy::LocalFirst if route.freshness == Freshness::Local && !is_read(route) => {
                 Strategy::LocalFirst
@@ -43,7 +44,7 @@ impl Strategy {
             // The method says little about an engine's route: encrypting is a POST, and creating credentials a GET.
             Action::Engine(_) => match route.freshness {
                 Freshness::Local => Strategy::LocalFirst,
-                Freshness::Configurable => Strategy::CatchUp,
+                Freshness::Configurable | Freshness::Published => Strategy::CatchUp,
                 _ => Strategy::Barrier,
             },
             Action::LogIn | Action::SessionBegin => Strategy::Barrier,
@@ -70,6 +71,16 @@ impl Strategy {
             _ => Strategy::Barrier,
         }
     }
+}
+
+/// Whether a node answers however long it has been cut off.
+pub(crate) fn ignores_staleness<E>(route: &Route<E>) -> bool {
+    reports_status(route) || route.freshness == Freshness::Published
+}
+
+/// Whether an operator needs the route to find out why a node is behind.
+fn reports_status<E>(route: &Route<E>) -> bool {
+    route.is_probe() || route.action == Action::ProblemList || Strategy::of(route) == Strategy::Diagnostic
 }
 
 fn is_read<E>(route: &Route<E>) -> bool {

@@ -22,7 +22,7 @@ pub struct Node {
     pub peers: BTreeMap<u64, HostPort>,
     /// Whether a node without data may form a cluster.
     pub forms_cluster: bool,
-    /// Consistency of reads that do not specify one. If `None`, each API has its own default.
+    /// Consistency of reads that do not specify one. If `None`, they catch up with the leader if one answers.
     pub read_consistency: Option<Consistency>,
     /// How long a partitioned node serves reads. `None` means no limit.
     pub read_staleness_max: Option<Duration>,

@@ -194,7 +194,9 @@ pub const METRICS_ALLOWED_IPS: Setting = Setting {
 pub const ALLOWED_HOSTS: Setting = Setting {
     name: "VAULT_ALLOWED_HOSTS",
     values: Values::List("DNS names, `*.` for one label"),
-    default: Default::Unset("any, with a warning; none if `VAULT_API_LISTEN` is a loopback address"),
+    default: Default::Unset(
+        "any, except from a browser over plain HTTP; none if `VAULT_API_LISTEN` is a loopback address",
+    ),
     doc: "Allowed host names of the API, in addition to `localhost`, IP addresses and the names in its certificate. Reads through any other name require a token, which prevents DNS rebinding attacks.",
 };
 pub const TRUST_PROXY: Setting = Setting {
@@ -217,9 +219,9 @@ pub const PROXY_PROTOCOL_FROM: Setting = Setting {
 };
 pub const READ_AUTH: Setting = Setting {
     name: "VAULT_READ_AUTH",
-    values: Values::Words(&["none", "token"]),
-    default: Default::Is("none"),
-    doc: "With `token`, a read requires a token with the `read` action on the secret, in addition to an allowed address.",
+    values: Values::Words(&["none", "protected", "token"]),
+    default: Default::Is("protected"),
+    doc: "Which native API reads in `secret/` require a token that may read the secret, in addition to an allowed address. `protected`: those of a secret in a project, or under a `deny` rule that names more than the whole mount. `token`: all. `none`: none.",
 };
 pub const API_COMPAT: Setting = Setting {
     name: "VAULT_API_COMPAT",
@@ -430,14 +432,14 @@ pub const RAFT_TLS_CA: Setting = Setting {
 pub const READ_CONSISTENCY: Setting = Setting {
     name: "VAULT_READ_CONSISTENCY",
     values: Values::Words(&["local", "linearizable"]),
-    default: Default::Is("local"),
-    doc: "Default read consistency. `local` reads this node's state. `linearizable` first waits for all previously acknowledged writes. Unless this is set explicitly, the Vault API also waits for them while a leader is reachable. A request can override it with `?consistency=`.",
+    default: Default::Unset("`linearizable` while a leader is reachable, and otherwise `local`"),
+    doc: "Default read consistency. `local` reads this node's state. `linearizable` first waits for all previously acknowledged writes. A request can override it with `?consistency=`.",
 };
 pub const READ_STALENESS_MAX_SECS: Setting = Setting {
     name: "VAULT_READ_STALENESS_MAX_SECS",
     values: Values::Number { min: 0, max: DAY_SECS },
-    default: Default::Is("0"),
-    doc: "Seconds that a node keeps serving reads after it last confirmed that its state is current. After that, reads get 503. 0 means no limit.",
+    default: Default::Is("3600"),
+    doc: "Seconds that a node keeps serving reads after it last confirmed that its state is current. After that, reads get 503, except for status, metrics, CA certificates and published keys. 0 means no limit.",
 };
 pub const LOG: Setting = Setting {
     name: "VAULT_LOG",
@@ -505,6 +507,7 @@ pub const TABLE: &[&Setting] = &[
     &AZURE_IMDS_HOST,
     &GCP_KMS_KEY,
     &GCP_KMS_PREVIOUS_KEYS,
+    &GCP_KMS_ROTATION_DELAY_SECS,
     &GCP_KMS_ENDPOINT,
     &GCP_STORAGE_ENDPOINT,
     &GCP_SERVICE_ACCOUNT,

@@ -3,8 +3,9 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 
+use hyperion_vault_core::state::FEATURE_LEVEL;
 use hyperion_vault_fixtures::prerequisite::has;
-use reqwest::Method;
+use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -25,7 +26,9 @@ async fn follower_with_blocked_raft_port_is_not_ready() {
     pair.at_leader("POST secret/data/app", json!({"data": {}})).await;
     pair.stop_replication().await;
     expect_unready_in_time(&pair.cluster, pair.follower).await;
-    expect(pair.at_follower(ADMIN, "GET secrets/app", Value::Null), 200).await;
+    for line in ["GET secrets/app?consistency=local", "GET admin/problems"] {
+        expect(pair.at_follower(ADMIN, line, Value::Null), 200).await;
+    }
     pair.cluster.network.unblock_raft_port(pair.follower);
     pair.cluster.wait_ready(pair.follower).await;
 }
@@ -57,6 +60,77 @@ async fn removed_node_is_not_ready_and_enforces_staleness_bound() {
     expect_unready_in_time(&cluster, kept).await;
     let refusal = cluster.request(removed, Method::GET, "/servingz?consistency=local").send().await.unwrap();
     assert!(refusal.text().await.unwrap().contains("not a member"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_without_quorum_stops_serving_secrets_but_not_status_or_published_keys() {
+    let mut cluster = Cluster::prepare(2);
+    cluster.set(1, "VAULT_READ_STALENESS_MAX_SECS", "2");
+    cluster.start_all().await;
+    cluster
+        .wait_status("the level is raised", |status| status.feature_level() == Some(FEATURE_LEVEL.into()))
+        .await;
+    for (path, body, status) in [
+        ("secrets", json!({"name": "app", "kind": "manual", "value": "v"}), 201),
+        ("sys/mounts/pki", json!({"type": "pki"}), 204),
+        ("pki/root/generate/internal", json!({"common_name": "Root", "key_type": "ec"}), 200),
+    ] {
+        expect(cluster.admin(1, Method::POST, &format!("/v1/{path}")).json(&body), status).await;
+    }
+    cluster.kill(2);
+    let is_refused = async |request: RequestBuilder| {
+        let text = request.send().await.unwrap().text().await.unwrap();
+        text.contains("restore the quorum, or run `hyperion-vault cluster recover`")
+    };
+    let read = || cluster.request(1, Method::GET, "/v1/secrets/app");
+    until("reads are refused", async || is_refused(read()).await.then_some(())).await;
+    for path in ["secret/data/app", "secrets", "auth/token/lookup-self", "pki/cert/01", "pki/ocsp/AA"] {
+        assert!(is_refused(cluster.admin(1, Method::GET, &format!("/v1/{path}"))).await, "{path}");
+    }
+    for (path, body) in
+        [("batch/secrets", json!({"names": ["app"]})), ("secrets/app/verify", json!({"value": "v"}))]
+    {
+        assert!(
+            is_refused(cluster.request(1, Method::POST, &format!("/v1/{path}")).json(&body)).await,
+            "{path}"
+        );
+    }
+    for path in [
+        "/healthz",
+        "/metrics",
+        "/v1/admin/cluster",
+        "/v1/admin/problems",
+        "/v1/sys/seal-status",
+        "/v1/pki/ca/pem",
+        "/v1/pki/crl/pem",
+        "/v1/identity/oidc/.well-known/keys",
+    ] {
+        assert_eq!(cluster.admin(1, Method::GET, path).send().await.unwrap().status(), 200, "{path}");
+    }
+    cluster.spawn(2);
+    let read = || cluster.request(1, Method::GET, "/v1/secrets/app");
+    until("reads work again", async || read().send().await.unwrap().status().is_success().then_some(()))
+        .await;
+}
+
+/// Regression test: the native API served an old value, and to a token that the leader had revoked.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn native_reads_at_a_lagging_follower_see_writes_and_revocations() {
+    let Some(pair) = Pair::start().await else { return };
+    pair.at_leader("POST secrets", json!({"name": "app", "kind": "manual", "value": "old"})).await;
+    pair.policy("app", &["read"]).await;
+    let [revoked, _] = pair.token("app", 0).await;
+    pair.stop_replication().await;
+    pair.at_leader("PUT secrets/app", json!({"value": "new"})).await;
+    pair.at_leader("POST auth/token/revoke", json!({"token": revoked})).await;
+    let responses = pair
+        .race([
+            (pair.at_follower(ADMIN, "GET secrets/app", Value::Null), 200),
+            (pair.at_follower(ADMIN, "POST batch/secrets", json!({"names": ["app"]})), 200),
+            (pair.at_follower(&revoked, "GET versions/app", Value::Null), 401),
+        ])
+        .await;
+    assert_eq!([&responses[0]["value"], &responses[1][0]["value"]], ["new"; 2]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

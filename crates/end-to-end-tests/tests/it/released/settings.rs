@@ -89,12 +89,20 @@ fn broken(before: &Settings, now: &Settings) -> Vec<String> {
     before.iter().filter_map(broken).collect()
 }
 
+fn is_new_default_listed(name: &str) -> bool {
+    crate::docs::document("CHANGELOG.md").contains(&format!("`{name}` has a new default"))
+}
+
 #[test]
 fn settings_are_backward_compatible() {
     for release in releases() {
         let text = fs::read_to_string(release.join("settings.json")).unwrap();
         let known: Settings = serde_json::from_str(&text).unwrap();
-        assert_compatible(WRITTEN, &release, &broken(&known, &load_current()));
+        let mut now = load_current();
+        now.iter_mut().filter(|(name, _)| is_new_default_listed(name)).for_each(|(name, setting)| {
+            setting.default = known.get(name).and_then(|known| known.default.clone());
+        });
+        assert_compatible(WRITTEN, &release, &broken(&known, &now));
     }
 }
 
