@@ -9,7 +9,7 @@ use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Operation, Principal, SecretPermit};
 use hyperion_vault_core::secret::{Secret, SecretFormat, VersionNumber};
 use hyperion_vault_core::state::command::{ChangeVersions, MetadataChange, SetHistory, Setting};
-use hyperion_vault_core::state::table::{histories, kv_mounts, secrets, versions};
+use hyperion_vault_core::state::table::{histories, kv_mounts, meta, secrets, versions};
 use hyperion_vault_core::state::{Command, Refusal};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::SecretPayload;
@@ -104,7 +104,8 @@ impl Secrets {
     pub fn retention_period(&self, secret: &Secret) -> Result<Option<Seconds>, AppError> {
         let view = self.replica.view();
         let history = versions::history(&*view, secret, self.replica.now(&view)?)?;
-        Ok(history.keep_for(&mount_settings(&view, &secret.name)?))
+        let level = meta::feature_level(&*view)?;
+        Ok(history.keep_for(secret.format, &mount_settings(&view, &secret.name)?, level))
     }
 
     /// Reads a version, by default the current one. Returns `None` if the secret or version does not exist. With a
@@ -362,7 +363,7 @@ fn mount_settings(view: &View, name: &SecretName) -> Result<SecretsMount, AppErr
     Ok(kv_mounts::settings_for(&**view, name)?.unwrap_or_default())
 }
 
-/// The next write enforces an explicit limit, so every stored version is visible. The default stores one more than KV v2 shows.
+/// The next write enforces an explicit limit, so every stored version is visible. The default stores more than KV v2 shows.
 fn visible_versions(settings: &HistorySettings, mount: &SecretsMount) -> u64 {
     if settings.versions_max.or(mount.versions_max).is_some() { u64::MAX } else { VISIBLE_VERSIONS_DEFAULT }
 }

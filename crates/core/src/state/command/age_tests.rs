@@ -35,3 +35,21 @@ fn keeps_a_hundred_at_most_and_obeys_an_explicit_limit() {
     vault.write("a", 103).unwrap();
     assert_eq!(vault.states("a"), [(103, Past), (104, Current)]);
 }
+
+/// Regression test: only a map that was created as an environment kept more than ten.
+#[test]
+fn every_map_keeps_versions_by_age_once_the_cluster_is_upgraded() {
+    let mut vault = Vault::at_level(crate::state::SAFE_DEFAULTS_SINCE - 1);
+    vault.create_as("map", 0, |create| create.format = SecretFormat::Map).unwrap();
+    vault.create("text", 0).unwrap();
+    let write = |vault: &mut Vault| {
+        ["map", "text"].map(|name| {
+            (1..=20).for_each(|mark| drop(vault.write(name, mark).unwrap()));
+            vault.states(name).len()
+        })
+    };
+    assert_eq!(write(&mut vault), [11, 11]);
+    vault.raise(FEATURE_LEVEL);
+    assert_eq!(write(&mut vault), [31, 11]);
+    vault.check();
+}

@@ -410,7 +410,7 @@ impl<'a> VersionEditor<'a> {
         let surplus = match &self.edit {
             Some(edit) if edit.added_past_version => {
                 let keeps_supplied = self.keeps_supplied() && !self.forbids_past_versions(edit)?;
-                edit.history.surplus(&self.secret, &edit.mount, keeps_supplied, self.now)
+                edit.history.surplus(&self.secret, &edit.mount, keeps_supplied, self.level, self.now)
             }
             _ => Vec::new(),
         };
