@@ -120,44 +120,9 @@ pub struct ChangeSecretBody {
     /// `null` removes a date. Other dates are kept, even if `custom_metadata` is replaced.
     #[serde(default)]
     pub expires: Option<BTreeMap<String, Option<String>>>,
-}
-
-/// [`ChangeSecretBody`] as it was released before it had `kind`.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = UpdateSecretRequest))]
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct UpdateSecretBody {
+    /// Sets entries of the custom metadata, and keeps the others. `null` removes an entry. Excludes `custom_metadata`.
     #[serde(default)]
-    pub value: Option<SecretText>,
-    /// A base64-encoded binary value.
-    #[serde(default)]
-    pub value_base64: Option<SecretText>,
-    /// A JSON object.
-    #[serde(default)]
-    #[cfg_attr(feature = "openapi", schema(value_type = Option<Object>))]
-    pub data: Option<JsonText>,
-    #[serde(default)]
-    pub username: Option<SecretText>,
-    #[serde(default)]
-    pub password: Option<SecretText>,
-    #[serde(default)]
-    pub description: Option<String>,
-    #[serde(default)]
-    pub rotation_interval_secs: Option<u64>,
-    #[serde(default)]
-    pub grace_period_secs: Option<u64>,
-    #[serde(default, deserialize_with = "nullable")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
-    pub versions_max: Option<Option<u64>>,
-    /// Replaces all existing custom metadata.
-    #[serde(default, deserialize_with = "unique_string_map")]
-    pub custom_metadata: Option<BTreeMap<String, String>>,
-    #[serde(default, deserialize_with = "nullable")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Option<TargetInfo>))]
-    pub target: Option<Option<TargetInfo>>,
-    #[serde(default, deserialize_with = "nullable")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Option<GeneratorInfo>))]
-    pub generator: Option<Option<GeneratorInfo>>,
+    pub merge_metadata: Option<BTreeMap<String, Option<String>>>,
 }
 
 /// Deserializes a string map, rejecting duplicate keys.

@@ -133,10 +133,9 @@ impl ExpiryChange {
         changed.is_none_or(|(_, new)| new == date)
     }
 
-    /// Returns the change that leaves all other stored metadata as it is.
-    #[must_use]
-    pub fn to_merge(&self) -> MetadataChange {
-        MetadataChange::Merge(self.set.clone(), self.removed_entries())
+    /// Returns the change that also sets and removes these entries, and leaves all other stored metadata as it is.
+    pub fn to_merge(&self, set: &CustomMetadata, removed: &[String]) -> Result<MetadataChange, ExpiryError> {
+        Ok(MetadataChange::Merge(self.applied_to(set)?, [removed, &self.removed_entries()].concat()))
     }
 
     fn removed_entries(&self) -> Vec<String> {

@@ -20,8 +20,15 @@ use crate::time::rfc3339;
 /// Extra capacity for field names and punctuation.
 const OVERHEAD_BYTES: usize = 4_096;
 /// The field names of [`PutOptions`].
-const PUT_OPTIONS: [&str; 6] =
-    ["kind", "rotation_interval_secs", "description", "versions_max", "custom_metadata", "expires"];
+const PUT_OPTIONS: [&str; 7] = [
+    "kind",
+    "rotation_interval_secs",
+    "description",
+    "versions_max",
+    "custom_metadata",
+    "merge_metadata",
+    "expires",
+];
 
 /// The fields of a JSON body.
 #[derive(Default)]

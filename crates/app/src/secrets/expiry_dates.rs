@@ -1,6 +1,7 @@
 //! What an update does with a secret's expiry dates.
 
 use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::history::CustomMetadata;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::secret::SecretFormat;
 use hyperion_vault_core::state::Refusal;
@@ -33,13 +34,17 @@ impl Secrets {
         let stored = histories::settings(&*self.replica.view(), name)?.custom_metadata;
         let expiry = change.expiry.clone().unwrap_or_default();
         let result = match &change.custom_metadata {
-            Some(metadata) => vendor_expiry::with_dates_of(&stored, metadata)
+            Some(MetadataChange::Replace(metadata)) => vendor_expiry::with_dates_of(&stored, metadata)
                 .and_then(|metadata| expiry.applied_to(&metadata))
                 .map(MetadataChange::Replace),
-            // Fails before the first of an update's two commands if the dates do not fit.
-            None => expiry.applied_to(&stored).map(|_| expiry.to_merge()),
+            Some(MetadataChange::Merge(set, removed)) => expiry.to_merge(set, removed),
+            // The error says that the dates are what does not fit.
+            None => expiry.applied_to(&stored).and_then(|_| expiry.to_merge(&CustomMetadata::default(), &[])),
         };
-        result.map(Some).map_err(invalid)
+        let result = result.map_err(invalid)?;
+        // Fails before the first of an update's two commands if the entries do not fit.
+        result.apply_to(&stored)?;
+        Ok(Some(result))
     }
 
     /// Rejects a new date for a key that the secret will not have. The view must be up to date.

@@ -1,5 +1,7 @@
 //! Validated inputs for creating and updating secrets. Later code relies on this validation.
 
+use std::collections::BTreeMap;
+
 use hyperion_vault_core::generator::Generator;
 use hyperion_vault_core::history::{CustomMetadata, HistorySettings, VersionsMax};
 use hyperion_vault_core::limits::{CREDENTIAL_BYTES_MAX, VALUE_BYTES_MAX};
@@ -7,7 +9,7 @@ use hyperion_vault_core::policy::Operation;
 use hyperion_vault_core::rotation::{RotationError, check_grace, check_interval};
 use hyperion_vault_core::secret::{Description, Secret, SecretFormat, SecretKind, VersionNumber};
 use hyperion_vault_core::state::Refusal;
-use hyperion_vault_core::state::command::Setting;
+use hyperion_vault_core::state::command::{MetadataChange, Setting};
 use hyperion_vault_core::target::{DatabaseIdentifier, Target, TargetRoles};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::vendor_expiry::ExpiryChange;
@@ -267,8 +269,8 @@ pub struct SecretChange {
     pub(super) rotation_interval: Option<Seconds>,
     pub(super) grace_period: Option<Seconds>,
     pub(super) versions_max: Option<Setting<VersionsMax>>,
-    /// Replaces all existing custom metadata except the expiry dates.
-    pub(super) custom_metadata: Option<CustomMetadata>,
+    /// A replacement keeps the expiry dates.
+    pub(super) custom_metadata: Option<MetadataChange>,
     pub(super) expiry: Option<ExpiryChange>,
     /// Whether the caller may learn which keys the stored map has.
     pub(super) may_read_keys: bool,
@@ -352,7 +354,26 @@ impl SecretChange {
         versions_max: Option<Setting<VersionsMax>>,
         custom_metadata: Option<CustomMetadata>,
     ) -> SecretChange {
-        SecretChange { versions_max, custom_metadata, ..self }
+        SecretChange { versions_max, custom_metadata: custom_metadata.map(MetadataChange::Replace), ..self }
+    }
+
+    /// Also sets these entries of the custom metadata, removes those without a text, and keeps the others.
+    pub fn merging_metadata(
+        self,
+        entries: &BTreeMap<String, Option<String>>,
+    ) -> Result<SecretChange, AppError> {
+        if entries.is_empty() {
+            return Ok(self);
+        }
+        if self.custom_metadata.is_some() {
+            return Err(invalid("send custom_metadata or merge_metadata, not both"));
+        }
+        let set = entries.iter().filter_map(|(key, text)| Some((key.as_str(), text.as_deref()?)));
+        let removed = entries.iter().filter(|(_, text)| text.is_none()).map(|(key, _)| (key.as_str(), ""));
+        let set = CustomMetadata::parse(set).map_err(|error| AppError::Invalid(error.to_string()))?;
+        let removed = CustomMetadata::parse(removed).map_err(|error| AppError::Invalid(error.to_string()))?;
+        let merge = MetadataChange::Merge(set, removed.iter().map(|(key, _)| key.to_owned()).collect());
+        Ok(SecretChange { custom_metadata: Some(merge), ..self })
     }
 
     /// Also changes expiry dates.

@@ -1,7 +1,5 @@
 //! `secret set`: updates retention and metadata.
 
-use std::collections::BTreeMap;
-
 use anyhow::bail;
 use clap::Args;
 use hyperion_vault_api::client::Client;
@@ -21,7 +19,8 @@ use crate::output::{Format, report_error};
   hyperion-vault secret set shop/db --keep 50
   hyperion-vault secret set shop/api-key --no-rotation
   hyperion-vault secret set shop/api-key --expires 2030-03-01
-  hyperion-vault secret set shop/db --metadata owner=team-a --metadata ticket=OPS-12")]
+  hyperion-vault secret set shop/db --metadata owner=team-a --metadata ticket=OPS-12
+  hyperion-vault secret set shop/db --remove-metadata ticket")]
 pub(super) struct SetArgs {
     /// Secret name, such as shop/db, or full path, such as /payroll/key
     name: String,
@@ -34,9 +33,12 @@ pub(super) struct SetArgs {
     /// Stop rotating and keep the current value; also removes the target and the generator
     #[arg(long, conflicts_with = "rotate_every")]
     no_rotation: bool,
-    /// Unencrypted custom metadata (repeatable); replaces all existing entries except expiry dates
+    /// Entry of unencrypted custom metadata to set (repeatable); other entries stay
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_pair)]
     metadata: Vec<(String, String)>,
+    /// Entry of custom metadata to remove (repeatable)
+    #[arg(long, value_name = "KEY")]
+    remove_metadata: Vec<String>,
     /// Date (YYYY-MM-DD) on which the vendor expires the secret or one key, or `never` (repeatable)
     #[arg(long, value_name = "[KEY=]DATE", value_parser = parse_expiry)]
     expires: Vec<(String, Option<String>)>,
@@ -56,6 +58,7 @@ pub(super) async fn set(client: &Client, args: &SetArgs) -> anyhow::Result<()> {
         rotate_every,
         no_rotation,
         metadata,
+        remove_metadata,
         expires,
         description,
         format,
@@ -64,8 +67,14 @@ pub(super) async fn set(client: &Client, args: &SetArgs) -> anyhow::Result<()> {
     let mut options = PutOptions::default();
     options.versions_max = *keep;
     options.description.clone_from(description);
-    if !metadata.is_empty() {
-        options.custom_metadata = Some(metadata.iter().cloned().collect::<BTreeMap<_, _>>());
+    for key in remove_metadata {
+        options = options.metadata_entry(key, None);
+    }
+    for (key, text) in metadata {
+        if remove_metadata.contains(key) {
+            bail!("{key:?} is given to both --metadata and --remove-metadata");
+        }
+        options = options.metadata_entry(key, Some(text));
     }
     if rotate_every.is_some() || *no_rotation {
         options = options.rotation(*rotate_every);
@@ -75,7 +84,7 @@ pub(super) async fn set(client: &Client, args: &SetArgs) -> anyhow::Result<()> {
     }
     if options == PutOptions::default() {
         bail!(
-            "specify at least one of --keep, --metadata, --expires, --description, --rotate-every or --no-rotation"
+            "specify at least one of --keep, --metadata, --remove-metadata, --expires, --description, --rotate-every or --no-rotation"
         );
     }
     if *no_rotation

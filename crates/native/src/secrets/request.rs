@@ -84,6 +84,7 @@ pub(crate) fn parse_change(
     change
         .with_kind(body.kind.map(Into::into))
         .keeping(versions_max, custom_metadata)
+        .merging_metadata(&body.merge_metadata.unwrap_or_default())?
         .with_expiry(body.expires.as_ref().filter(|dates| !dates.is_empty()).map(parse_expiry).transpose()?)
         .rotated_by(target, generator, is_applied)
         .not_empty()

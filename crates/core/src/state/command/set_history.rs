@@ -133,7 +133,8 @@ impl SetHistory {
 }
 
 impl MetadataChange {
-    fn apply_to(&self, metadata: &CustomMetadata) -> Result<CustomMetadata, Refusal> {
+    /// Returns `metadata` with this change.
+    pub fn apply_to(&self, metadata: &CustomMetadata) -> Result<CustomMetadata, Refusal> {
         match self {
             MetadataChange::Replace(metadata) => Ok(metadata.clone()),
             MetadataChange::Merge(set, removed) => {

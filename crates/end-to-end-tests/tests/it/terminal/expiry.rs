@@ -41,7 +41,7 @@ async fn expiry_date_outlives_new_metadata_and_values() {
     let vault = Vault::start(&[]);
     create(&vault, "a", json!({"KEY": "v", "OTHER": "v"})).await;
     expect_code(&cli(&vault, "secret set a --expires KEY=2999-01-01 --metadata old=1"), 0, "updated");
-    expect_code(&cli(&vault, "secret set a --metadata owner=shop"), 0, "updated");
+    vault.expect(Method::PUT, "/v1/secrets/a", json!({"custom_metadata": {"owner": "shop"}}), 200).await;
     let put = |key| run_piped(&vault, &["secret", "put", "a", "--field", key], "new");
     expect_code(&put("KEY"), 0, "/secret/a keeps its expiry date (KEY=2999-01-01)");
     assert_eq!(String::from_utf8_lossy(&put("OTHER").stderr), "");
@@ -53,6 +53,34 @@ async fn expiry_date_outlives_new_metadata_and_values() {
 
     expect_code(&cli(&vault, "secret put a --remove-field KEY"), 0, "keeps its expiry date");
     expect_code(&cli(&vault, "secret set a --expires KEY=never"), 0, "updated");
+}
+
+/// Regression test: setting one entry erased the others.
+#[tokio::test]
+async fn metadata_entries_are_set_and_removed_one_by_one() {
+    let vault = Vault::start(&[]);
+    create(&vault, "a", json!({"KEY": "v"})).await;
+    let all = json!({"owner": "b", "ticket": "7", "vendor_expires": "2999-01-01"});
+    let without_ticket = json!({"owner": "b", "vendor_expires": "2999-01-01"});
+    expect_code(&cli(&vault, "secret set a --metadata owner=a --metadata ticket=7"), 0, "updated");
+    for (options, code, message, expected) in [
+        ("--metadata owner=b --expires 2999-01-01", 0, "updated", &all),
+        ("--metadata ticket=8 --remove-metadata ticket", 1, "both", &all),
+        ("--remove-metadata ticket", 0, "updated", &without_ticket),
+        ("--remove-metadata ticket", 0, "updated", &without_ticket),
+    ] {
+        expect_code(&cli(&vault, &format!("secret set a {options}")), code, message);
+        let metadata = vault.expect(Method::GET, "/v1/secret/metadata/a", Value::Null, 200).await;
+        assert_eq!(&metadata["data"]["custom_metadata"], expected, "{options}");
+    }
+    let many: serde_json::Map<_, _> = (0..63).map(|number| (number.to_string(), json!("x"))).collect();
+    for (body, status) in [
+        (json!({"data": {}, "merge_metadata": many}), 409),
+        (json!({"data": {}, "merge_metadata": {"a": "b"}, "custom_metadata": {}}), 400),
+    ] {
+        vault.expect(Method::PUT, "/v1/secrets/a", body, status).await;
+    }
+    assert_eq!(vault.expect(Method::GET, "/v1/secrets/a", Value::Null, 200).await["version"], 1);
 }
 
 #[tokio::test]
