@@ -34,6 +34,8 @@ pub const LINE_BYTES_MAX: usize = 448 << 10;
 pub enum LineError {
     #[error("malformed record")]
     Malformed,
+    #[error("the line is longer than {} KiB, so it is not a record", LINE_BYTES_MAX >> 10)]
+    TooLong,
     #[error("unsupported record format version {0}")]
     UnknownFormat(u32),
     #[error("hash mismatch: the record was modified")]

@@ -70,6 +70,8 @@ pub enum ExportFault {
     NoEnd,
     #[error("this line was added, moved or modified")]
     Unexpected,
+    #[error("{}", LineError::TooLong)]
+    TooLong,
     #[error("node {node}, record {seq}: {error}")]
     Record { node: u64, seq: u64, error: LineError },
     #[error("node {node}, record {seq}: the record is missing or out of order")]
@@ -99,7 +101,10 @@ fn time_of(line: &[u8]) -> Option<Timestamp> {
 }
 
 /// Tells the kinds of file apart. One line with a hash makes it a log, so that a damaged log is reported as such.
-pub fn file_kind(file: impl Read) -> io::Result<FileKind> {
+///
+/// # Errors
+/// Fails at a line that is too long, and if the file cannot be read.
+pub fn file_kind(file: impl Read) -> Result<FileKind, ExportFault> {
     let mut lines = SavedLines::new(file)?;
     let mut kind = FileKind::Log;
     while let Some(line) = lines.next()? {

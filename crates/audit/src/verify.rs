@@ -260,7 +260,7 @@ impl Verifier {
                 None => return Ok(()),
                 Some(Line::Complete(line)) => check(line).map_err(Damage::Line),
                 Some(Line::Torn(_)) => Err(Damage::Truncated),
-                Some(Line::TooLong) => Err(Damage::Line(LineError::Malformed)),
+                Some(Line::TooLong) => Err(Damage::Line(LineError::TooLong)),
             };
             let link = checked.map_err(|kind| self.error_at(path, kind))?;
             self.check_link(&link, is_segment, &mut lines).map_err(|kind| self.error_at(path, kind))?;
@@ -323,12 +323,10 @@ impl Verifier {
     }
 }
 
-/// Returns whether record `seq` appears later in the file.
+/// Returns whether record `seq` appears later in the file, before any line that is too long.
 fn contains_seq(rest: &mut ForwardLines<impl io::BufRead>, seq: u64) -> io::Result<bool> {
-    while let Some(line) = rest.next()? {
-        if let Line::Complete(line) = line
-            && parse_seq(line) == Some(seq)
-        {
+    while let Some(Line::Complete(line)) = rest.next()? {
+        if parse_seq(line) == Some(seq) {
             return Ok(true);
         }
     }

@@ -36,7 +36,7 @@ use hyperion_vault_core::wrap::BranchKeyId;
 
 pub use archive::{ArchiveError, ArchiveReader, ArchiveWriter};
 pub use name::{BackupName, LABELS_SINCE, Reason};
-pub use reader::{BackupReader, Verified, has_valid_checksum, read_all};
+pub use reader::{BackupReader, LineLimit, Verified, has_valid_checksum, read_all};
 pub use writer::BackupWriter;
 
 /// The newest format that this version reads and writes.
@@ -136,6 +136,8 @@ pub enum FormatError {
         "the backup requires feature level {found}, but this version supports up to {known}; use a newer version"
     )]
     NewerLevel { found: u32, known: u32 },
+    #[error("damaged backup, line {line}: the line is longer than {LINE_BYTES_MAX} bytes")]
+    LineTooLong { line: u64 },
     #[error("damaged backup, line {line}: {reason}")]
     Damaged {
         /// One-based line number.

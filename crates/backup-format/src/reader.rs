@@ -190,6 +190,29 @@ fn digits(text: &str, before: &str, after: &str) -> Option<[u8; 32]> {
     (hex::encode(bytes) == digits).then_some(bytes)
 }
 
+/// Refuses an overlong line in a backup that is only being copied, and is parsed later.
+#[derive(Debug, Default)]
+pub struct LineLimit {
+    complete_lines: u64,
+    line_bytes: usize,
+}
+
+impl LineLimit {
+    /// Takes the next bytes. A compressed backup passes too, because about one of its bytes in 256 is a line feed.
+    pub fn check(&mut self, chunk: &[u8]) -> Result<(), FormatError> {
+        for part in chunk.split_inclusive(|byte| *byte == b'\n') {
+            self.line_bytes += part.len();
+            if self.line_bytes > LINE_BYTES_MAX {
+                return Err(FormatError::LineTooLong { line: self.complete_lines + 1 });
+            }
+            if part.ends_with(b"\n") {
+                *self = LineLimit { complete_lines: self.complete_lines + 1, line_bytes: 0 };
+            }
+        }
+        Ok(())
+    }
+}
+
 /// Reads a line including its newline, if any. Returns `None` at the end of the input.
 ///
 /// Converts CRLF to LF. The writer never emits a carriage return, so this restores the original bytes of a file whose
@@ -198,9 +221,7 @@ fn read_line(input: impl BufRead, number: u64) -> Result<Option<Vec<u8>>, Format
     let mut line = Vec::new();
     match input.take(LINE_BYTES_MAX as u64 + 1).read_until(b'\n', &mut line)? {
         0 => Ok(None),
-        _ if line.len() > LINE_BYTES_MAX => {
-            Err(FormatError::Damaged { line: number, reason: "line is too long" })
-        }
+        _ if line.len() > LINE_BYTES_MAX => Err(FormatError::LineTooLong { line: number }),
         _ => {
             if line.ends_with(b"\r\n") {
                 line.truncate(line.len() - 2);

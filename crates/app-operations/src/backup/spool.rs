@@ -10,10 +10,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_backup_format::LineLimit;
 use rustix::fs::statvfs;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
+
+use super::check::refused;
 
 /// Idle timeout for uploads.
 pub const SPOOL_IDLE_MAX: Duration = Duration::from_secs(30);
@@ -34,8 +37,8 @@ impl SpooledBackup {
     /// Writes the entire upload to disk.
     ///
     /// # Errors
-    /// [`AppError::Invalid`] if the upload is interrupted or times out, or [`AppError::Unavailable`] if the write
-    /// fails.
+    /// [`AppError::Invalid`] if the upload is interrupted, times out or has an overlong line, or
+    /// [`AppError::Unavailable`] if the write fails.
     pub async fn receive<E>(
         directory: &Path,
         upload: impl Stream<Item = Result<Bytes, E>>,
@@ -103,10 +106,12 @@ async fn receive<E>(
 ) -> Result<(), AppError> {
     let broken = |reason: &str| AppError::Invalid(format!("the backup {reason}; nothing was changed"));
     let mut upload = pin!(upload);
+    let mut line_limit = LineLimit::default();
     loop {
         let next = timeout(SPOOL_IDLE_MAX, upload.next()).await.map_err(|_| broken("upload timed out"))?;
         let Some(chunk) = next else { return Ok(()) };
         let chunk = chunk.map_err(|_| broken("upload was interrupted"))?;
+        line_limit.check(&chunk).map_err(refused)?;
         // If the writer has stopped, it reports its own error.
         if sender.send(chunk).await.is_err() {
             return Ok(());

@@ -3,6 +3,7 @@
 
 use std::io::{self, BufRead, BufReader, Read};
 
+use super::ExportFault;
 use crate::lines::{ForwardLines, Line};
 
 /// Stands for any character outside ASCII, which no line of an export has.
@@ -32,11 +33,11 @@ impl<'a> SavedLines<'a> {
         Ok(SavedLines { lines: ForwardLines::new(text), number: 0 })
     }
 
-    /// Returns the next line that is not blank, without the whitespace around it. An overlong line is returned empty.
-    pub(super) fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
+    /// Returns the next line that is not blank, without the whitespace around it.
+    pub(super) fn next(&mut self) -> Result<Option<Vec<u8>>, ExportFault> {
         while let Some(line) = self.lines.next()? {
             self.number += 1;
-            let (Line::Complete(line) | Line::Torn(line)) = line else { return Ok(Some(Vec::new())) };
+            let (Line::Complete(line) | Line::Torn(line)) = line else { return Err(ExportFault::TooLong) };
             let line = line.trim_ascii();
             if !line.is_empty() {
                 return Ok(Some(line.to_vec()));

@@ -74,10 +74,11 @@ pub fn print_report(verify: impl FnOnce(&mut Vec<u8>) -> anyhow::Result<ExitCode
 /// # Errors
 /// Fails for the output of a search, which cannot be verified.
 pub fn is_export(path: &Path) -> anyhow::Result<bool> {
-    match File::open(path).and_then(file_kind).unwrap_or(FileKind::Log) {
-        FileKind::Export => Ok(true),
-        FileKind::Log => Ok(false),
-        FileKind::SearchOutput => bail!(
+    match File::open(path).map_err(ExportFault::from).and_then(file_kind) {
+        // Verifying an export needs no other file, so every build can report the line.
+        Ok(FileKind::Export) | Err(ExportFault::TooLong) => Ok(true),
+        Ok(FileKind::Log) | Err(_) => Ok(false),
+        Ok(FileKind::SearchOutput) => bail!(
             "{} is the output of `audit search` or `audit tail`. It has no hashes, so it cannot show whether records \
              were changed or removed. For a file that can, run `hyperion-vault audit export --since TIME --until TIME`",
             path.display()

@@ -7,6 +7,7 @@ mod consistency;
 mod credential;
 mod denials;
 mod edit;
+mod endless_line;
 mod expiry;
 mod fields;
 mod files;

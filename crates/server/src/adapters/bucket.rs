@@ -272,9 +272,7 @@ impl BackupStore for BucketBackups {
             progress::report(DOWNLOADING, 0, Some(object.meta.size));
             let chunks = object.into_stream().inspect_ok(|chunk| progress::advance(DOWNLOADING, chunk.len()));
             let received = SpooledBackup::receive(spool_dir, chunks).await;
-            received.map_err(|error| {
-                StoreError(format!("download failed: {}", error.detail().unwrap_or("it was interrupted")))
-            })
+            received.map_err(|error| StoreError(format!("download failed: {}", error.cause())))
         })
     }
 
