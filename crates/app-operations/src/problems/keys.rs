@@ -1,4 +1,5 @@
-//! Lists stored keys that lack a recovery copy, or that a rewrap has left under an earlier master key.
+//! Lists a master key that is stored nowhere, and stored keys that lack a recovery copy or that a rewrap has left under an
+//! earlier master key.
 
 use std::sync::Arc;
 
@@ -14,6 +15,8 @@ pub struct KeyProblems {
     pub replica: Arc<Replica>,
     /// `None` without recovery recipients.
     pub recovery: Option<Arc<RecoveryKeys>>,
+    /// Whether the master key exists only in this process.
+    pub is_master_key_temporary: bool,
 }
 
 impl Source for KeyProblems {
@@ -31,6 +34,9 @@ impl Source for KeyProblems {
         findings: &'a mut Findings,
     ) -> BoxFuture<'a, Result<(), AppError>> {
         Box::pin(async move {
+            if self.is_master_key_temporary {
+                findings.add(temporary_master_key(now));
+            }
             findings.extend(self.recovery(now)?);
             findings.extend(self.rewrap()?);
             Ok(())
@@ -66,4 +72,12 @@ impl KeyProblems {
                 .with_command(&["kms", "rewrap"])
         }))
     }
+}
+
+fn temporary_master_key(now: Timestamp) -> Problem {
+    let cause = "VAULT_LOCAL_MASTER_KEY is not set, so the master key exists only in this process, and no backup can be \
+        restored after it exits";
+    let fix = "Don't stop this server yet. Start another with a master key and an empty data directory, and copy the \
+        data to it with `hyperion-vault migrate`.";
+    Problem::new(Code::MasterKeyTemporary, Subject::Cluster, now, cause, fix)
 }

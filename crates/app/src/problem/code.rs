@@ -114,7 +114,9 @@ codes! {
 
     KmsUnusable = "kms_unusable", Critical, Transient, "A node cannot use the KMS";
     KmsThrottled = "kms_throttled", Warning, Transient, "The KMS is throttling calls" => KmsUnusable;
+    MasterKeyExpiring = "master_key_expiring", Warning, Fault, "The master key must be rotated before it expires";
     KeyUnreadable = "key_unreadable", Critical, Fault, "A stored key cannot be unwrapped";
+    MasterKeyTemporary = "master_key_temporary", Critical, Fault, "All secrets are lost when the server exits";
     CompactionFailing = "compaction_failing", Warning, Transient, "A node has not erased replaced data";
     RewrapUnknown = "rewrap_unknown", Warning, Risk, "It is unknown whether keys need rewrapping";
     NoRecoveryKey = "no_recovery_key", Warning, Risk, "There is no recovery key";

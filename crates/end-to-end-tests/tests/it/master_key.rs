@@ -68,3 +68,15 @@ async fn undecryptable_secrets_do_not_block_other_rotations() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn temporary_master_key_fails_the_status_check() {
+    use crate::terminal::{expect_code, run};
+
+    let mut vault = Vault::prepare(&[]);
+    vault.unset("VAULT_LOCAL_MASTER_KEY");
+    vault.resume();
+    let accept = json!({"code": "master_key_temporary"});
+    vault.expect(Method::POST, "/v1/admin/problems/silence", accept, 400).await;
+    expect_code(&run(&vault, &["status", "--check"]), 1, "All secrets are lost when the server exits");
+}

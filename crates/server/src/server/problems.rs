@@ -12,6 +12,7 @@ use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_app_operations::audit::devices::DeviceProblems;
 use hyperion_vault_app_operations::audit::trails::AuditRetention;
 use hyperion_vault_app_operations::backup::BackupInventory;
+use hyperion_vault_app_operations::keys::expiry::MasterKeyExpiry;
 use hyperion_vault_app_operations::keys::rewrap::polls::RewrapProblems;
 use hyperion_vault_app_operations::problems::{
     AccessProblems, BackupProblems, ExpiredTokens, JobProblems, KeyProblems, MemberProblems, NodeProblems,
@@ -91,6 +92,7 @@ impl Components {
             Arc::new(QuotaProblems(Arc::clone(&self.replica))),
             Arc::new(ExpiringSecrets::new(Arc::clone(&self.replica))),
             Arc::new(self.notifications()),
+            Arc::new(MasterKeyExpiry(Arc::clone(self.keys.ring.current()))),
             Arc::new(RewrapProblems {
                 replica: Arc::clone(&self.replica),
                 polls: Arc::clone(&self.keys.rotation_polls),
@@ -119,6 +121,7 @@ impl Components {
             Arc::new(KeyProblems {
                 replica: Arc::clone(&self.replica),
                 recovery: self.keys.recovery.clone(),
+                is_master_key_temporary: !settings.keys.is_persistent(),
             }),
             Arc::new(BackupProblems {
                 replica: Arc::clone(&self.replica),
@@ -131,8 +134,9 @@ impl Components {
         if let Some(kit) = settings.kit.clone() {
             sources.push(Arc::new(KitProblems::new(settings.node.id, &settings.storage.state_file, kit)));
         }
-        if settings.access.read_auth != ReadAuth::Token && !settings.access.readers.is_empty() {
-            sources.push(Arc::new(TokenlessReads(Arc::clone(&self.replica))));
+        let reads = self.tokenless_reads(settings);
+        if reads.mode() != ReadAuth::Token {
+            sources.push(Arc::new(TokenlessReads { replica: Arc::clone(&self.replica), reads }));
         }
         sources
     }

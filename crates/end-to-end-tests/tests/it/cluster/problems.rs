@@ -3,6 +3,7 @@
 
 mod audit;
 mod commands;
+mod expiry;
 mod files;
 mod keys;
 mod kit;
@@ -32,6 +33,8 @@ macro_rules! scenarios {
         fn scenario_of(code: Code) -> &'static str {
             match code {
                 $($(Code::$code)|+ => stringify!($name),)+
+                // It neither ends nor outlasts a restart.
+                Code::MasterKeyTemporary => "master_key::temporary_master_key_fails_the_status_check",
             }
         }
 
@@ -70,6 +73,7 @@ scenarios! {
     outside::logged_passwords => PasswordsLogged;
     keys::tampering => AuditBroken | GrantsAltered | NotChecked;
     rewrap::hidden_rotations => RewrapUnknown;
+    expiry::expiring_master_key => MasterKeyExpiring;
     keys::overload => KmsThrottled | RequestsFailing | RequestsRefused;
     keys::lost_key => KmsUnusable | KeyUnreadable | JobFailing;
     audit::unwritable_device => AuditDeviceFailing;
