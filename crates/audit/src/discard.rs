@@ -73,7 +73,7 @@ impl AuditLog {
         tokio::time::timeout(DISCARD_WAIT_MAX, receiver).await?.map_err(io::Error::other)?
     }
 
-    /// Returns the span of all that was discarded since the log was opened.
+    /// Returns the span of all that was discarded since the log was opened, or before and not [reported](AuditLog::mark_reported).
     #[must_use]
     pub fn discarded(&self) -> Option<Discarded> {
         *self.shared.discarded.lock()

@@ -44,6 +44,7 @@ mod discard;
 mod disk;
 mod error;
 mod export;
+mod file_note;
 mod journal;
 mod lines;
 mod log;
@@ -67,6 +68,7 @@ mod stdout_copy;
 mod syncer;
 mod unarchived;
 mod unix_ms;
+mod unreported;
 mod verify;
 mod writer;
 
@@ -97,4 +99,5 @@ pub use record::{
 pub use replay::Replayed;
 pub use retention::DiskUse;
 pub use rights::{RightsItem, RightsRecord};
+pub use unreported::Loss;
 pub use verify::{ArchiveVerifier, Damage, Summary, VerifyError, verify};

@@ -29,6 +29,7 @@ use super::retention::{DiskUse, Retention, RetentionMark};
 use super::shared::Shared;
 use super::stdout_copy::StdoutCopy;
 use super::syncer::Syncer;
+use super::unreported::Unreported;
 use super::writer::Writer;
 
 /// Queue capacity. When the queue is full, callers wait in FIFO order.
@@ -81,6 +82,7 @@ pub struct AuditLog {
     pub(super) queue: Queue,
     queue_slot: Arc<Semaphore>,
     pub(super) shared: Arc<Shared>,
+    pub(super) earlier_breaks: u64,
     #[cfg(feature = "simulation")]
     pub(super) discards: bool,
 }
@@ -110,6 +112,7 @@ impl AuditLog {
             queue: queue().0,
             queue_slot: Arc::new(Semaphore::new(QUEUE_RECORDS_MAX)),
             shared: Arc::new(Shared::new(Head::GENESIS, RetentionMark::new(false), None)),
+            earlier_breaks: 0,
             discards: true,
         }
     }
@@ -126,6 +129,9 @@ impl AuditLog {
         let stdout_copy = stdout_copy.map_err(AuditOpenError::io(&path, "cannot start the stdout writer"))?;
         let shared =
             Arc::new(Shared::new(recovered.head, RetentionMark::new(config.is_anchored), stdout_copy));
+        let unreported =
+            Unreported::open(&path, &shared).map_err(AuditOpenError::io(&path, "cannot list segments"))?;
+        let earlier_breaks = shared.stats().breaks;
         let active_first_seq = recovered.active.as_ref().map(Active::first_seq);
         let retention = Retention::open(&config, active_first_seq, Arc::clone(&shared.retention_mark))
             .map_err(AuditOpenError::io(&path, "cannot list segments"))?;
@@ -143,6 +149,7 @@ impl AuditLog {
             }),
             counts: Vec::new(),
             discards: Vec::new(),
+            unreported,
             lock: recovered.lock,
         };
         if let Some(segments) = writer.journal.retention.find_missing(recovered.head.seq) {
@@ -163,6 +170,7 @@ impl AuditLog {
             queue,
             queue_slot: Arc::new(Semaphore::new(QUEUE_RECORDS_MAX)),
             shared,
+            earlier_breaks,
             #[cfg(feature = "simulation")]
             discards: false,
         })
@@ -379,7 +387,7 @@ impl AuditLog {
         *self.shared.disk_use.lock()
     }
 
-    /// Counts a mismatch between the log and its anchored head.
+    /// Counts a mismatch between the log and its anchored head. The next sync makes that durable.
     pub fn record_anchor_mismatch(&self) {
         self.shared.record_break(None);
     }
@@ -390,7 +398,7 @@ impl AuditLog {
         self.shared.changed_file.lock().clone()
     }
 
-    /// Counts the loss of an anchored log together with the node's data.
+    /// Counts the loss of an anchored log together with the node's data. The next sync makes that durable.
     pub fn record_lost_log(&self) {
         self.shared.record_lost_log();
     }

@@ -16,6 +16,7 @@ use super::log::{APPEND_WAIT_MS_MAX, AuditStats};
 use super::refusals::Refusals;
 use super::retention::{DiskUse, RetentionMark};
 use super::stdout_copy::StdoutCopy;
+use super::unreported::Reported;
 
 /// Value of `busy_since_ms` while the writer is idle.
 const IDLE: u64 = u64::MAX;
@@ -33,6 +34,7 @@ pub(super) struct Shared {
     pub(super) changed_file: Mutex<Option<PathBuf>>,
     lost_logs: AtomicU64,
     pub(super) discarded: Mutex<Option<Discarded>>,
+    pub(super) reported: Reported,
     pub(super) disk_use: Mutex<Option<DiskUse>>,
     pub(super) free_bytes: AtomicU64,
     /// Whether ordinary records are refused for lack of space.
@@ -82,6 +84,7 @@ impl Shared {
             changed_file: Mutex::new(None),
             lost_logs: AtomicU64::new(0),
             discarded: Mutex::new(None),
+            reported: Reported::default(),
             disk_use: Mutex::new(None),
             free_bytes: AtomicU64::new(u64::MAX),
             is_reserved: AtomicBool::new(false),

@@ -25,6 +25,7 @@ use super::record::{Event, Record};
 use super::refusals::Count;
 use super::reserve::{ORDINARY_FLOOR_BYTES, Reserve};
 use super::shared::Shared;
+use super::unreported::Unreported;
 
 /// How often the writer looks after the closed segments. An idle one also retries after a failure, and checks the active file.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
@@ -46,6 +47,7 @@ pub(super) struct Writer {
     pub(super) counts: Vec<Count>,
     /// Discards, with their request IDs, that are kept until they are recorded.
     pub(super) discards: Vec<(Discarded, String)>,
+    pub(super) unreported: Unreported,
     pub(super) lock: File,
 }
 
@@ -89,6 +91,7 @@ impl Writer {
             self.discard_unasked(segments);
         }
         self.journal.retention.save_unarchived();
+        self.unreported.save(&self.shared);
         self.publish_space();
     }
 
@@ -108,6 +111,7 @@ impl Writer {
         tracing::error!(path = %path.display(), "audit log file was moved or modified by another process");
         self.note = Some(Cow::Borrowed(MODIFIED_EXTERNALLY));
         self.shared.record_break(Some(path));
+        self.unreported.save(&self.shared);
     }
 
     fn select_by_setting(&mut self) -> Option<Discarded> {
@@ -135,17 +139,20 @@ impl Writer {
         removed.map(|()| selected)
     }
 
-    /// The record comes first. If the disk has no room for it, it follows the deletion.
+    /// The record and the note come first. If the disk has no room for them, they follow the deletion.
     fn discard(&mut self, segments: Discarded, request_id: String) -> io::Result<()> {
         tracing::warn!("discarding audit {segments}, which an archive lacks");
         self.discards.push((segments, request_id));
         self.maintain();
         // After a failed sync, the journal writes the record again.
         let _ = self.journal.flush();
+        let earlier = *self.shared.discarded.lock();
+        *self.shared.discarded.lock() =
+            Some(earlier.map_or(segments, |earlier| earlier.followed_by(segments)));
+        self.unreported.save(&self.shared);
         let removed = self.journal.retention.remove_before(segments.last_seq.saturating_add(1));
+        self.unreported.save(&self.shared);
         self.maintain();
-        let mut total = self.shared.discarded.lock();
-        *total = Some(total.map_or(segments, |earlier| earlier.followed_by(segments)));
         removed
     }
 
@@ -257,6 +264,7 @@ impl Writer {
 
     fn sync(&mut self, reply: oneshot::Sender<Result<Head, AuditError>>) {
         self.write_counts();
+        self.unreported.save(&self.shared);
         let synced = self.journal.flush();
         let _ = reply.send(synced.map(|()| self.head));
     }
@@ -268,6 +276,7 @@ impl Writer {
         }
         let flushed = self.journal.flush();
         self.journal.retention.save_unarchived();
+        self.unreported.save(&self.shared);
         self.shared.failed(AuditError::Closed);
         drop((self.journal, self.lock));
         if let Some(stdout_copy) = &self.shared.stdout_copy {

@@ -58,6 +58,7 @@ impl AuditAnchor {
         interval: Duration,
     ) -> AuditAnchor {
         let path = audit_log.path().to_owned();
+        let anchored_breaks = AtomicU64::new(audit_log.earlier_breaks());
         let due = PeriodicTimer::new(interval, NOT_READY_INTERVAL);
         AuditAnchor {
             replica,
@@ -68,7 +69,7 @@ impl AuditAnchor {
             due,
             is_verified: AtomicBool::new(false),
             contained_seq: AtomicU64::new(0),
-            anchored_breaks: AtomicU64::new(0),
+            anchored_breaks,
             started_empty: false,
         }
     }

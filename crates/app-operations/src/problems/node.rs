@@ -10,7 +10,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject};
 use hyperion_vault_app::state::grants::GrantVerifier;
 use hyperion_vault_app::state::replica::Replica;
-use hyperion_vault_audit::AuditLog;
+use hyperion_vault_audit::{AuditLog, Loss};
 use hyperion_vault_core::state::table::{compaction, health};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use parking_lot::Mutex;
@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use super::before;
 use super::disks::{DataDisk, Disks};
 use super::list::is_accepted_loss;
+use super::record::stored_problems;
 use crate::audit::trails::with_discard_advice;
 use crate::keys::sample::KeySample;
 
@@ -83,6 +84,7 @@ impl Source for NodeProblems {
             self.file_errors(now, findings);
             self.lost_log(now, findings);
             self.altered_records(now, findings);
+            self.mark_stored_losses(now);
             Ok(())
         })
     }
@@ -138,10 +140,32 @@ impl NodeProblems {
         findings.unchecked(|open| open.code == code && (latest.is_some() || !is_accepted(open)));
         let Some((number, problem)) = latest else { return };
         let memo = vec![number.to_string()];
-        let started_at = before(now, self.started_at.elapsed());
-        let is_known = |open: &Problem| open.code == code && open.memo == memo && started_at <= open.since;
-        if !findings.open().iter().any(is_known) {
+        if !findings.open().iter().any(|open| self.is_event(open, code, number, now)) {
             findings.add(Problem { memo, ..problem });
+        }
+    }
+
+    /// Whether `problem` is about the event that has this number since the node started.
+    fn is_event(&self, problem: &Problem, code: Code, number: u64, now: Timestamp) -> bool {
+        let started_at = before(now, self.started_at.elapsed());
+        problem.code == code && problem.memo == [number.to_string()] && started_at <= problem.since
+    }
+
+    /// The audit log reports a loss again at each start, until it learns that the cluster has stored the problem.
+    fn mark_stored_losses(&self, now: Timestamp) {
+        let stats = self.audit_log.stats();
+        let discarded_seq = self.audit_log.discarded().map_or(0, |segments| segments.last_seq);
+        if stats.breaks == 0 && stats.lost_logs == 0 && discarded_seq == 0 {
+            return;
+        }
+        for stored in stored_problems(&*self.replica.view(), self.node) {
+            if self.is_event(&stored, Code::AuditBroken, stats.breaks, now) {
+                self.audit_log.mark_reported(Loss::Break, stats.breaks);
+            } else if self.is_event(&stored, Code::AuditDiscarded, discarded_seq, now) {
+                self.audit_log.mark_reported(Loss::Discard, discarded_seq);
+            } else if stored.code == Code::AuditLost {
+                self.audit_log.mark_reported(Loss::Disk, stats.lost_logs);
+            }
         }
     }
 
@@ -153,7 +177,7 @@ impl NodeProblems {
     fn broken_log(&self, now: Timestamp, findings: &mut Findings) {
         let latest = Some(self.audit_log.stats().breaks).filter(|breaks| *breaks > 0).map(|breaks| {
             let cause = self.audit_log.changed_file().map_or_else(
-                || "the log does not match its anchors, which means tampering or disk corruption".to_owned(),
+                || "records are missing or were changed, which means tampering or disk corruption".to_owned(),
                 |path| format!("another process, such as logrotate, deleted, moved or changed {}", path.display()),
             );
             let fix = "Preserve a copy of the node's disk and verify the log there. Accept this problem once you know the cause.";

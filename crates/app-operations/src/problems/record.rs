@@ -160,6 +160,13 @@ fn seal(rows: &dyn Rows, node: Option<u64>, encoded: &[u8]) -> Result<Vec<u8>, A
     Ok(keys.encrypt(&ProblemRecord::context(node), encoded)?)
 }
 
+/// Returns the problems in a node's replicated record, or none if that cannot be read.
+pub(super) fn stored_problems(rows: &dyn Rows, node: u64) -> Vec<Problem> {
+    let recorded =
+        health::problem_record(rows, Some(node)).ok().and_then(|record| unseal(rows, record.as_ref()));
+    recorded.into_iter().flat_map(BTreeMap::into_values).flatten().collect()
+}
+
 /// Returns `None` if the record was altered, or its key is not in use.
 fn unseal(rows: &dyn Rows, record: Option<&ProblemRecord>) -> Option<BySource> {
     let Some(record) = record else { return Some(BySource::new()) };

@@ -4,8 +4,8 @@ use std::fs;
 use std::time::Duration;
 
 use hyperion_vault_audit::{
-    ArchiveName, ArchiveVerifier, AuditConfig, AuditLog, ClosedSegment, Damage, Hash, Head, contains_head,
-    find_discards, verify,
+    ArchiveName, ArchiveVerifier, AuditConfig, AuditLog, ClosedSegment, Damage, Hash, Head, Loss,
+    contains_head, find_discards, verify,
 };
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_fixtures::clock::{MockClock, START_MS};
@@ -195,6 +195,10 @@ async fn segments_that_waited_for_an_archive_that_is_now_off_are_discarded() {
     let lost = log.discarded().unwrap();
     assert_eq!((lost.first_seq, lost.last_seq, log.stats().breaks), (waiting.0, waiting.1, 0));
     assert!(records(log.path())[0].seq > waiting.1 + 1, "later segments expire as usual");
+    let reopened = open(&config);
+    assert_eq!(reopened.discarded().map(|again| (again.first_seq, again.last_seq)), Some(waiting));
+    reopened.mark_reported(Loss::Discard, waiting.1);
+    reopened.close().await.unwrap();
     assert_eq!(open(&config).discarded(), None);
 }
 
@@ -208,9 +212,9 @@ async fn waiting_segments_that_were_deleted_while_the_node_was_stopped_are_recor
         fs::remove_file(file).unwrap();
     }
     let last = records(&config.path)[0].seq - 1;
-    for is_first_start in [true, false] {
+    for _ in 0..2 {
         let log = written_log(&config, 0).await;
-        assert_eq!((log.discarded().is_some(), log.stats().breaks), (is_first_start, 0));
+        assert_eq!((log.discarded().map(|lost| lost.last_seq), log.stats().breaks), (Some(last), 0));
         assert_eq!(find_discards(log.path()).unwrap(), [format!("records {first} to {last}")]);
     }
 }

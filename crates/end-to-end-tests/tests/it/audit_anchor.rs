@@ -80,6 +80,31 @@ async fn crash_is_not_reported_as_tampering() {
     assert!(records(&vault).iter().all(|record| record["action"] != "audit.check"));
 }
 
+/// Regression test: the new trail was anchored before the problem was stored, so the next start found nothing wrong.
+#[tokio::test]
+async fn deleted_log_stays_a_problem_across_crashes_until_it_is_accepted() {
+    let mut vault = Vault::start(FAST_ANCHORING);
+    let is_listed = async |vault: &Vault| {
+        let list = vault.expect(Method::GET, "/v1/admin/problems", Value::Null, 200).await;
+        list["problems"].as_array().unwrap().iter().any(|problem| problem["code"] == "audit_broken")
+    };
+    wait_for_heads(&vault, |trails| newest_seq(trails) > 0).await;
+    fs::remove_file(vault.audit_path()).unwrap();
+    wait_for_heads(&vault, |trails| trails.len() == 2).await;
+    for _ in 0..2 {
+        vault.kill();
+        vault.resume();
+        assert!(is_listed(&vault).await);
+    }
+    let accept = serde_json::json!({"code": "audit_broken", "subject": "node 1"});
+    vault.expect(Method::POST, "/v1/admin/problems/silence", accept, 200).await;
+    assert!(!is_listed(&vault).await);
+    assert_eq!(vault.terminate().code(), Some(0));
+    vault.resume();
+    assert!(!is_listed(&vault).await);
+    assert_eq!(trails(&vault).await.len(), 2);
+}
+
 #[tokio::test]
 async fn detects_log_truncated_while_stopped() {
     type Tampering = fn(&[&str]) -> String;
