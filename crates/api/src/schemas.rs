@@ -4,13 +4,14 @@ use std::borrow::Cow;
 
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::{
-    KnownFormat, Object, ObjectBuilder, OneOfBuilder, Ref, Schema, SchemaFormat, Type,
+    AnyOfBuilder, KnownFormat, Object, ObjectBuilder, OneOfBuilder, Ref, Schema, SchemaFormat, Type,
 };
 use utoipa::{PartialSchema, ToSchema};
 
 use crate::material::MetadataAnswer;
 use crate::secrets::{Kind, SecretMetadata, SecretValue};
 use crate::text::SecretText;
+use crate::written::{WrittenSecret, WrittenVersion};
 
 /// The `password` format makes API viewers mask the text.
 impl PartialSchema for SecretText {
@@ -35,6 +36,24 @@ impl PartialSchema for SecretValue {
 impl ToSchema for SecretValue {
     fn schemas(schemas: &mut Vec<(String, RefOr<Schema>)>) {
         schemas.push((Kind::name().into_owned(), Kind::schema()));
+    }
+}
+
+impl PartialSchema for WrittenSecret {
+    fn schema() -> RefOr<Schema> {
+        let forms = AnyOfBuilder::new()
+            .description(Some("Has the value only for a caller who could read it"))
+            .item(Ref::from_schema_name(SecretValue::name()))
+            .item(Ref::from_schema_name(WrittenVersion::name()));
+        Schema::AnyOf(forms.build()).into()
+    }
+}
+
+impl ToSchema for WrittenSecret {
+    fn schemas(schemas: &mut Vec<(String, RefOr<Schema>)>) {
+        schemas.push((SecretValue::name().into_owned(), SecretValue::schema()));
+        schemas.push((WrittenVersion::name().into_owned(), WrittenVersion::schema()));
+        WrittenVersion::schemas(schemas);
     }
 }
 

@@ -26,6 +26,7 @@ mod role_names;
 pub(crate) mod roles;
 mod settings;
 mod summary;
+mod tokenless;
 mod warnings;
 
 use std::sync::Arc;
@@ -51,6 +52,7 @@ use hyperion_vault_core::state::{Bearer, Command, find_bearer};
 use hyperion_vault_core::time::Timestamp;
 
 pub use advice::{Advice, project_argument};
+pub use delete::remember::Undeletable;
 pub(crate) use folder::{Child, unadopted};
 pub use model::{
     Change, ChangeReport, EnvironmentOfSecret, EnvironmentSummary, LayerSummary, LayersChange, Mode,
@@ -61,6 +63,7 @@ pub use previews::{ListedPreview, PreviewAction, PreviewChange, PreviewExpiry};
 pub(crate) use request_rule::DURATION_DAYS_MAX;
 pub use request_rule::{ListedRule, RuleChange};
 pub use role_access::RoleAccess;
+pub use tokenless::{FolderChange, TokenlessReaders};
 
 pub(crate) const NO_SUCH_ENVIRONMENT: AppError = AppError::NotFound(
     "no such environment; if its secret exists, adopt it with `hyperion-vault project create PROJECT -e NAME`",
@@ -74,6 +77,7 @@ pub struct Projects {
     pub mounts: Arc<SecretMounts>,
     pub entropy: Arc<dyn Entropy>,
     pub owner_names: Arc<dyn OwnerNames>,
+    pub tokenless_readers: Arc<dyn TokenlessReaders>,
 }
 
 impl Projects {

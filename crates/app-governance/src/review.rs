@@ -29,6 +29,7 @@ mod second_factors;
 mod sessions;
 mod subject;
 pub(crate) mod temporary;
+mod tokenless;
 
 use std::sync::Arc;
 
@@ -51,6 +52,7 @@ pub(crate) use resolve::{NameScope, only};
 use routes::{Records, linked_by_entity};
 use subject::Rights;
 pub use subject::{Grant, Subject, SubjectKind};
+pub use tokenless::ProtectionChange;
 
 /// The decision for one subject.
 #[derive(Debug, Clone)]

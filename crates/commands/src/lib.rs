@@ -32,6 +32,7 @@ pub mod output;
 mod progress;
 pub mod project;
 pub mod prompt;
+mod protection;
 pub mod remote;
 pub mod restore;
 pub mod run;

@@ -243,7 +243,8 @@ pub fn run(args: &SecretArgs) -> anyhow::Result<ExitCode> {
             SecretCommand::Get(args) => get::get(&client, args).await?,
             SecretCommand::List(args) => list(&client, args).await?,
             SecretCommand::Rotate(RotateArgs { name, format, precondition }) => {
-                let rotated = precondition.apply(&client).rotate_secret(name).await.map_err(with_hint)?;
+                let rotated =
+                    precondition.apply(&client).rotate_secret_without_value(name).await.map_err(with_hint)?;
                 print_change(&client, name, format, &format!("rotated {name} (version {})", rotated.version))
                     .await?;
             }

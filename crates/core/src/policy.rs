@@ -29,6 +29,7 @@ mod permit;
 mod placeholder;
 mod prefix_table;
 mod project_permit;
+mod protection;
 mod reviewing;
 mod role_compiler;
 mod rule_path;
@@ -60,6 +61,7 @@ pub use path_pattern::{FullPatternError, PathPattern};
 pub use permit::{ApiCall, Permit, Requirement};
 pub use placeholder::Placeholder;
 pub use project_permit::ProjectPermit;
+pub use protection::{Protection, ProtectionBuilder};
 pub(crate) use reviewing::REVIEW_RULE_SINCE;
 pub use reviewing::{REVIEW_PATH, ReviewPermit};
 pub use rule_path::RulePathError;
@@ -193,7 +195,6 @@ pub struct SecretPermit {
     name: SecretName,
     /// A set of [`Operation::bit`].
     operations: u32,
-    role_updates: bool,
 }
 
 impl SecretPermit {
@@ -212,12 +213,6 @@ impl SecretPermit {
     pub fn name_for_all(&self, operations: &[Operation]) -> Result<&SecretName, Denied> {
         let is_covered = operations.iter().all(|operation| self.operations & operation.bit() != 0);
         if is_covered && !operations.is_empty() { Ok(&self.name) } else { Err(Denied::OTHER) }
-    }
-
-    /// Whether this is a permit to write a new version that a role grants in the built-in mount, as opposed to a policy.
-    #[must_use]
-    pub fn is_update_by_role(&self) -> bool {
-        self.role_updates
     }
 }
 
@@ -270,12 +265,9 @@ impl Principal {
             let unwrapped = self.wrapping_denial(*missing, name);
             return Err(unwrapped.unwrap_or_else(|| Denied::on_secret(*missing, &self.mount, name)));
         }
-        let writes =
-            operations.iter().any(|operation| matches!(operation, Operation::Update | Operation::Patch));
         Ok(SecretPermit {
             name: name.clone(),
             operations: operations.iter().map(|operation| operation.bit()).fold(0, |all, bit| all | bit),
-            role_updates: writes && self.acl.role_allows(&Mount::default(), Operation::Update, name),
         })
     }
 
@@ -346,19 +338,20 @@ impl Principal {
     }
 }
 
-/// Authorizes a tokenless read. The caller must have checked the client address against the allowlist.
+/// Authorizes a tokenless read. The caller must have checked the client address against the allowlist, and the name
+/// against the [`Protection`].
 ///
 /// # Errors
 /// [`Denied`] outside the built-in mount.
 pub fn permit_tokenless_read(name: &SecretName) -> Result<SecretPermit, Denied> {
-    let permit = SecretPermit { name: name.clone(), operations: Operation::Read.bit(), role_updates: false };
+    let permit = SecretPermit { name: name.clone(), operations: Operation::Read.bit() };
     if name.mount().is_none() { Ok(permit) } else { Err(Denied::OTHER) }
 }
 
 /// Authorizes a scheduled rotation, which has no principal.
 #[must_use]
 pub fn permit_scheduled_rotation(name: &SecretName) -> SecretPermit {
-    SecretPermit { name: name.clone(), operations: Operation::Rotate.bit(), role_updates: false }
+    SecretPermit { name: name.clone(), operations: Operation::Rotate.bit() }
 }
 
 #[cfg(test)]
@@ -369,6 +362,8 @@ mod document_tests;
 mod openbao_tests;
 #[cfg(test)]
 mod parameter_tests;
+#[cfg(test)]
+mod protection_tests;
 #[cfg(test)]
 mod role_tests;
 #[cfg(test)]

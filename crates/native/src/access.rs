@@ -6,9 +6,10 @@ use axum::http::StatusCode;
 use hyperion_vault_api::access::{
     AccessAnswer, AccessFinding, AccessReason, AccessReport, SubjectInfo, SubjectList, SubjectListing,
 };
+use hyperion_vault_api::protection::{ProtectionPlan, ProtectionRequest};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::review::{
-    AccessReview, Directory, Finding, Grant, Scope, Subject, SubjectKind,
+    AccessReview, Directory, Finding, Grant, ProtectionChange, Scope, Subject, SubjectKind,
 };
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy_name::PolicyName;
@@ -22,7 +23,7 @@ pub(crate) async fn review(review: &AccessReview, call: &mut Call) -> HandlerRes
     let action = action.as_deref().unwrap_or("read");
     let name = name.unwrap_or_default();
     call.audit.set_name(&name);
-    let question = review.questions.parse(call.mount(), action, &name, call.reads_without_token())?;
+    let question = review.questions.parse(call.mount(), action, &name)?;
     let path = question.path.to_string();
     let warnings = question.warnings.clone();
     let found = match who {
@@ -36,6 +37,17 @@ pub(crate) async fn review(review: &AccessReview, call: &mut Call) -> HandlerRes
     answer.known_as = known_names(found.findings.iter().map(|finding| &finding.subject));
     answer.linked = linked_logins(found.findings.iter().map(|finding| &finding.subject));
     Ok(respond::json(StatusCode::OK, &answer))
+}
+
+pub(crate) async fn plan_protection(review: &AccessReview, call: &mut Call) -> HandlerResult {
+    call.reviewer()?;
+    let change = match call.json().await? {
+        ProtectionRequest::Policy { name, text } => ProtectionChange::policy(&name, text.as_deref())?,
+        ProtectionRequest::Copy(pairs) => ProtectionChange::relocation(&pairs, false)?,
+        ProtectionRequest::Move(pairs) => ProtectionChange::relocation(&pairs, true)?,
+    };
+    let warnings = review.protection_warnings(call.reviewer()?, change).await;
+    Ok(respond::json(StatusCode::OK, &ProtectionPlan { warnings }))
 }
 
 pub(crate) async fn holders(review: &AccessReview, call: &mut Call) -> HandlerResult {

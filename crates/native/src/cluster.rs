@@ -8,7 +8,7 @@ use hyperion_vault_api::cluster::{
     StepDownAnswer, TOKENLESS_READS_HEADER, TimeRewind, WARNING_HEADER,
 };
 use hyperion_vault_api::time::rfc3339;
-use hyperion_vault_app::access::tokenless_reads;
+use hyperion_vault_app::access::tokenless_reads::{self, ReadAuth};
 use hyperion_vault_app::engines::Engines;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::{MemberStatus, Role};
@@ -51,7 +51,7 @@ pub(crate) async fn read(
         commit: commit.map(str::to_owned),
     };
     let mut response = respond::json(StatusCode::OK, &status);
-    let is_tokenless = if call.reads_without_token() { "true" } else { "false" };
+    let is_tokenless = if call.read_auth() == ReadAuth::Token { "false" } else { "true" };
     response.headers_mut().insert(TOKENLESS_READS_HEADER, HeaderValue::from_static(is_tokenless));
     if is_time_ahead {
         response.headers_mut().append(WARNING_HEADER, HeaderValue::from_static(TIME_AHEAD_WARNING));

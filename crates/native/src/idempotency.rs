@@ -1,9 +1,10 @@
 //! Applies a secret write with an `Idempotency-Key` once, and responds to its retries from the receipt.
 
 use axum::http::StatusCode;
-use hyperion_vault_api::history::RelocateRequest;
+use hyperion_vault_api::history::CopyRequest;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::replica::request::set_idempotency_key;
+use hyperion_vault_audit::AccessEffect;
 use hyperion_vault_core::policy::{Action, Operation};
 use hyperion_vault_core::state::table::receipts::Receipt;
 use hyperion_vault_pipeline::{Call, respond};
@@ -36,16 +37,25 @@ async fn replay(native: &NativeApi, endpoint: Endpoint, receipt: Receipt, call: 
     call.audit.set_name(name.as_str());
     call.audit.version(receipt.secret.current.get());
     call.audit.detail("idempotent replay");
+    let may_read = call.could_read(&principal, &name);
+    // The first attempt has its own record, which shows a value that the caller supplied.
+    if !may_read && matches!(endpoint, Endpoint::CreateSecret | Endpoint::RotateSecret) {
+        call.audit.set_effect(AccessEffect::Undisclosed);
+    }
     let secret = match endpoint {
         Endpoint::DeleteSecret => return Ok(respond::no_content()),
         Endpoint::CreateSecret => {
             let permit = principal.authorize(Action::Create, &name)?;
-            return response::value(StatusCode::CREATED, secrets.replay_create(permit, receipt).await?);
+            return response::written(
+                StatusCode::CREATED,
+                secrets.replay_create(permit, receipt).await?,
+                may_read,
+            );
         }
         Endpoint::RotateSecret => {
             let rotated = secrets.replay_rotate(principal.authorize(Action::Rotate, &name)?, receipt).await?;
             call.audit.version(rotated.version.get());
-            return response::value(StatusCode::OK, rotated);
+            return response::written(StatusCode::OK, rotated, may_read);
         }
         Endpoint::UpdateSecret => {
             let (_, is_applied) = request::parse_update(call)?;
@@ -54,7 +64,8 @@ async fn replay(native: &NativeApi, endpoint: Endpoint, receipt: Receipt, call: 
             secrets.replay_update(permit, change, receipt, &mut call.audit).await?
         }
         Endpoint::MoveSecret | Endpoint::CopySecret => {
-            let body: RelocateRequest = call.json().await?;
+            // The body of a move is that of a copy without its optional field.
+            let body: CopyRequest = call.json().await?;
             let (at_destination, _) = native.secret_mounts.locate(&principal, &body.to)?;
             call.audit.set_mount(at_destination.mount.additional_path());
             at_destination.authorize(Operation::Create, &name)?;

@@ -5,6 +5,7 @@ pub(crate) mod response;
 mod sources;
 
 use std::collections::BTreeMap;
+use std::slice;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
@@ -34,10 +35,17 @@ pub(crate) async fn create(secrets: &Secrets, mounts: &SecretMounts, call: &mut 
     let principal = call.principal()?;
     let name = request::parse_name(&body.name, call)?;
     principal.authorize(Action::Create, &name)?;
+    lookalike::check_new(name.as_str(), mounts, &principal, call)?;
+    let is_generated = body.is_generated();
     let new = request::parse_new(body, &name, &principal)?;
     let permit = principal.authorize_all(new.operations(), &name)?;
     let sources = Sources::authorize(source.as_slice(), mounts, &principal)?;
-    let response = response::value(StatusCode::CREATED, secrets.create(permit, new, &mut call.audit).await?)?;
+    let may_read = call.could_read(&principal, &name);
+    if !may_read && is_generated {
+        call.audit.set_effect(AccessEffect::Undisclosed);
+    }
+    let created = secrets.create(permit, new, &mut call.audit).await?;
+    let response = response::written(StatusCode::CREATED, created, may_read)?;
     sources.record(&principal, &name, call).await?;
     Ok(lookalike::with_warning(response, name.as_str(), mounts, &principal, call))
 }
@@ -56,7 +64,7 @@ pub(crate) async fn list(secrets: &Arc<Secrets>, mounts: &SecretMounts, call: &m
 pub(crate) async fn read(secrets: &Secrets, projects: &Projects, call: &mut Call) -> HandlerResult {
     let reader = call.reader()?;
     let name = request::parse_parameter(call)?;
-    let permit = reader.permit(&name)?;
+    let permit = call.permit_read(&reader, &name)?;
     let (version, part) = request::parse_read(call)?;
     let wants_environment = call.headers.contains_key(LAYERS_HEADER);
     let environment = if wants_environment { projects.environment_of(&permit)? } else { None };
@@ -66,8 +74,9 @@ pub(crate) async fn read(secrets: &Secrets, projects: &Projects, call: &mut Call
         }
         version => secrets.read(permit, version).await?,
     };
+    call.confirm_reads(&reader, slice::from_ref(&name))?;
     // A value must not be merged with the layers or overrides of another environment that had its name.
-    if wants_environment && projects.environment_of(&reader.permit(&name)?)? != environment {
+    if wants_environment && projects.environment_of(&call.permit_read(&reader, &name)?)? != environment {
         let message = "the environment was changed during the read; try again";
         return Err(AppError::unavailable(message, "concurrent change of a project").into());
     }
@@ -152,18 +161,30 @@ async fn apply_change(
 }
 
 pub(crate) async fn rotate(secrets: &Secrets, call: &mut Call) -> HandlerResult {
-    let permit = permit(Action::Rotate, call)?;
+    let principal = call.principal()?;
+    call.no_query()?;
+    let name = request::parse_parameter(call)?;
+    let permit = principal.authorize(Action::Rotate, &name)?;
     let expected = if_match::parse(&call.headers)?;
-    response::value(StatusCode::OK, secrets.rotate(permit, expected.as_ref(), &mut call.audit).await?)
+    let may_read = call.could_read(&principal, &name);
+    if !may_read {
+        call.audit.set_effect(AccessEffect::Undisclosed);
+    }
+    let rotated = secrets.rotate(permit, expected.as_ref(), &mut call.audit).await?;
+    response::written(StatusCode::OK, rotated, may_read)
 }
 
 pub(crate) async fn verify(secrets: &Secrets, call: &mut Call) -> HandlerResult {
-    call.reader()?.permit(&request::parse_parameter(call)?)?;
+    let reader = call.reader()?;
+    let name = request::parse_parameter(call)?;
+    call.permit_read(&reader, &name)?;
     call.no_query()?;
     let body: VerifyRequest = call.json().await?;
-    let permit = call.reader()?.permit(&request::parse_parameter(call)?)?;
+    let reader = call.reader()?;
+    let permit = call.permit_read(&reader, &name)?;
     let value = Plaintext::from(body.value.expose().as_bytes());
     let outcome = secrets.verify(permit, &value).await?;
+    call.confirm_reads(&reader, &[name])?;
     call.record_guess(outcome != VerifyOutcome::Invalid)?;
     Ok(respond::json(StatusCode::OK, &verify_response(outcome, call)))
 }
@@ -185,8 +206,9 @@ pub(crate) async fn batch_read(secrets: &Secrets, call: &mut Call) -> HandlerRes
     let (reader, body) = call.reader_with::<BatchReadRequest>().await?;
     let names = request::parse_names(&body.names, call.mount())?;
     call.audit.set_secrets(&names);
-    let permits = names.iter().map(|name| reader.permit(name)).collect::<Result<Vec<_>, _>>()?;
+    let permits = names.iter().map(|name| call.permit_read(&reader, name)).collect::<Result<Vec<_>, _>>()?;
     let opened = secrets.read_batch(permits).await?;
+    call.confirm_reads(&reader, &names)?;
     let versions: Vec<_> = opened.iter().map(|opened| Some(opened.as_ref()?.version.get())).collect();
     let response = response::values(opened).await?;
     call.audit.versions(versions);

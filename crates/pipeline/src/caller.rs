@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use axum::http::header::HOST;
 use axum::http::uri::Authority;
-use hyperion_vault_app::access::authentication::{Authenticator, LockoutGuard, Reader};
+use hyperion_vault_app::access::authentication::{Authenticator, LockoutGuard, ReadAuth, Reader};
 use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_core::policy::{Acl, AdminPermit, Denied, Principal, ReviewPermit};
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::policy::{Acl, Action, AdminPermit, Denied, Principal, ReviewPermit, SecretPermit};
 use hyperion_vault_core::state::Bearer;
 use serde::de::DeserializeOwned;
 
@@ -116,6 +117,30 @@ impl Call {
         Ok(reader)
     }
 
+    /// Authorizes `reader` to read one secret.
+    pub fn permit_read(&mut self, reader: &Reader, name: &SecretName) -> Result<SecretPermit, RequestError> {
+        match self.guard.access.permit_read(reader, name)? {
+            Some(permit) => Ok(permit),
+            // This tells the client what is wrong with its token, and counts a guess towards a lockout.
+            None => Ok(self.principal()?.authorize(Action::Read, name)?),
+        }
+    }
+
+    /// Call this after reading. The read may have seen a later state than its permits did, in which the secrets need a
+    /// token: for example, when the node has caught up with the creation of a project.
+    pub fn confirm_reads(&mut self, reader: &Reader, names: &[SecretName]) -> Result<(), RequestError> {
+        if matches!(reader, Reader::Token(_)) {
+            return Ok(());
+        }
+        names.iter().try_for_each(|name| self.permit_read(reader, name).map(drop))
+    }
+
+    /// Whether a read by `principal` from this address would get the secret's value.
+    #[must_use]
+    pub fn could_read(&self, principal: &Principal, name: &SecretName) -> bool {
+        self.guard.access.could_read(principal, name, self.client)
+    }
+
     /// Authenticates a reader and parses the JSON body.
     pub async fn reader_with<T: DeserializeOwned>(&mut self) -> Result<(Reader, T), RequestError> {
         self.reader()?;
@@ -173,7 +198,7 @@ impl Call {
 
     /// Protects address-based access from DNS rebinding. A valid token is exempt, because a malicious page has none.
     fn check_host(&mut self) -> Result<(), RequestError> {
-        if self.has_allowed_host() {
+        if self.allows_access_by_address() {
             return Ok(());
         }
         if self.has_token() {
@@ -209,10 +234,16 @@ impl Call {
         self.guard.access.reads_from(self.client)
     }
 
-    /// Whether allowed addresses can read current secret values without a token.
+    /// Whether allowed addresses read without a token even in projects and under `deny` rules.
     #[must_use]
     pub fn reads_without_token(&self) -> bool {
-        self.guard.access.reads_without_token()
+        self.read_auth() == ReadAuth::None
+    }
+
+    /// Which reads need a token on this node.
+    #[must_use]
+    pub fn read_auth(&self) -> ReadAuth {
+        self.guard.access.read_auth()
     }
 
     /// Replaces the request's token, for example with one from a sign-in form.

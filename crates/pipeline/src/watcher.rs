@@ -27,9 +27,12 @@ impl Call {
         let token = self.token().map(PresentedToken::new);
         let client = self.client;
         let mount = self.mount.clone();
-        let reads_by_address = mount.is_built_in() && guard.access.allows_tokenless_read(client);
+        let allows_tokenless = mount.is_built_in() && guard.access.allows_tokenless_read(client);
         Ok(Box::new(move || {
-            let Some(token) = &token else { return Ok(Watcher { principal: None, reads_by_address }) };
+            let protection = if allows_tokenless { guard.access.protection() } else { Ok(None) };
+            let Some(token) = &token else {
+                return Ok(Watcher { principal: None, reads_by_address: protection? });
+            };
             let mut principal = guard.access.reauthenticate(token, client)?;
             if let Some(path) = mount.additional_path() {
                 // Policies refer to the path, at which there may now be another mount.
@@ -39,7 +42,8 @@ impl Call {
                 }
                 principal = Principal { mount: current, ..principal };
             }
-            Ok(Watcher { principal: Some(principal), reads_by_address })
+            // What the token allows is known even if the protection is not.
+            Ok(Watcher { principal: Some(principal), reads_by_address: protection.unwrap_or_default() })
         }))
     }
 }

@@ -86,7 +86,7 @@ impl DevVault {
             (text("VAULT_KMS_MODE"), text("local")),
             (text("VAULT_LOCAL_MASTER_KEY_FILE"), key_file.into_os_string()),
             (text("VAULT_ALLOWED_IPS"), text(if is_exposed { EVERY_ADDRESS } else { LOOPBACK })),
-            (text("VAULT_READ_AUTH"), text(if is_exposed { "token" } else { "none" })),
+            (text("VAULT_READ_AUTH"), text(if is_exposed { "token" } else { "protected" })),
             (text("VAULT_API_LISTEN"), text(&listen.to_string())),
             (text("VAULT_BOOTSTRAP_TOKEN"), text(token.expose())),
             (text("VAULT_LOG"), text(log)),

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
+use super::locate::Named;
 use super::{ApiRequest, Client, ClientError, Path, X_REQUEST_ID, header, read_json, read_list, write};
 use crate::audit::{AuditHeads, AuditMatches, AuditPage, AuditStatus};
 use crate::audit_discard::{AuditDiscard, AuditDiscardRequest};
@@ -23,6 +24,7 @@ use crate::secrets::{
     VersionInfo,
 };
 use crate::tokens::{GivenTokenInfo, IssueTokenRequest, IssuedToken, TokenInfo};
+use crate::written::WrittenVersion;
 
 /// Response header with the percent-encoded cursor for the next page.
 const X_NEXT_AFTER: &str = "x-next-after";
@@ -33,8 +35,24 @@ const SAMPLE_LIMIT: &str = "100";
 /// Secrets.
 #[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
 impl Client {
-    /// `POST /v1/secrets`.
+    /// `POST /v1/secrets`, for a caller who may also read the secret. Any other gets [`ClientError::Unreadable`] although
+    /// the secret was created, and should use [`Client::create_secret_without_value`].
     pub async fn create_secret(&self, request: &CreateSecretRequest) -> Result<SecretValue, ClientError> {
+        self.create_as(request).await
+    }
+
+    /// `POST /v1/secrets`. Ignores the value in the response, so the caller need not be able to read.
+    pub async fn create_secret_without_value(
+        &self,
+        request: &CreateSecretRequest,
+    ) -> Result<WrittenVersion, ClientError> {
+        self.create_as(request).await
+    }
+
+    async fn create_as<T: Named + DeserializeOwned>(
+        &self,
+        request: &CreateSecretRequest,
+    ) -> Result<T, ClientError> {
         let at = self.locate(&request.name).await?;
         let call = ApiRequest::keyed(Method::POST, Path::new("/v1/secrets"))
             .with(write::create_secret(at.name(), request));
@@ -68,8 +86,18 @@ impl Client {
         at.client.execute(ApiRequest::keyed(Method::DELETE, at.secret()?)).await.map(drop)
     }
 
-    /// `POST /v1/secrets/{name}/rotate`.
+    /// `POST /v1/secrets/{name}/rotate`, for a caller who may also read the secret. Any other gets
+    /// [`ClientError::Unreadable`] although the secret was rotated, and should use [`Client::rotate_secret_without_value`].
     pub async fn rotate_secret(&self, name: &str) -> Result<SecretValue, ClientError> {
+        self.rotate_as(name).await
+    }
+
+    /// `POST /v1/secrets/{name}/rotate`. Ignores the value in the response, so the caller need not be able to read.
+    pub async fn rotate_secret_without_value(&self, name: &str) -> Result<WrittenVersion, ClientError> {
+        self.rotate_as(name).await
+    }
+
+    async fn rotate_as<T: Named + DeserializeOwned>(&self, name: &str) -> Result<T, ClientError> {
         let at = self.locate(name).await?;
         let path = at.secret()?.then("/rotate");
         at.request(ApiRequest::once(Method::POST, path)).await

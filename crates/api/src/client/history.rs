@@ -14,8 +14,8 @@ use zeroize::Zeroizing;
 use super::{ApiRequest, Client, ClientError, Path, header, read_json, read_list, write};
 use crate::error::ErrorCode;
 use crate::history::{
-    DeletedSecret, DescribedSecret, Material, PutOptions, RelocateRequest, RollbackBody, RollbackRequest,
-    SecretMaterial, ShareAnswer, UndeleteRequest, VersionEntry,
+    CopyRequest, DeletedSecret, DescribedSecret, Material, PutOptions, RelocateRequest, RollbackBody,
+    RollbackRequest, SecretMaterial, ShareAnswer, UndeleteRequest, VersionEntry,
 };
 use crate::secrets::{Kind, SecretMetadata};
 use crate::text::SecretText;
@@ -38,13 +38,19 @@ struct SecretResponse {
 }
 
 impl SecretResponse {
-    fn into_material(self, etag: Option<String>) -> Result<SecretMaterial, ClientError> {
+    /// `sent` is the value of a create, which the response lacks unless the caller could read it.
+    fn into_material(
+        self,
+        etag: Option<String>,
+        sent: Option<&Material>,
+    ) -> Result<SecretMaterial, ClientError> {
         let created_at: Timestamp = parse_rfc3339(&self.created_at).map_err(|_| ClientError::Unreadable)?;
         let material = match (self.value, self.username, self.password) {
             (Some(json), None, None) if self.data.is_some() => Material::Map(json),
             (Some(value), None, None) if self.encoding.is_some() => Material::Bytes(decode(&value)?),
             (Some(value), None, None) => Material::Text(value),
             (None, Some(username), Some(password)) => Material::UserPass { username, password },
+            (None, None, None) => sent.map(duplicate).ok_or(ClientError::Unreadable)?,
             _ => return Err(ClientError::Unreadable),
         };
         let SecretResponse { name, kind, version, .. } = self;
@@ -52,9 +58,21 @@ impl SecretResponse {
     }
 }
 
-async fn parse_secret(response: Response) -> Result<SecretMaterial, ClientError> {
+fn duplicate(material: &Material) -> Material {
+    let text = |text: &SecretText| SecretText::new(Zeroizing::new(text.expose().to_owned()));
+    match material {
+        Material::Text(value) => Material::Text(text(value)),
+        Material::Bytes(bytes) => Material::Bytes(bytes.clone()),
+        Material::UserPass { username, password } => {
+            Material::UserPass { username: text(username), password: text(password) }
+        }
+        Material::Map(json) => Material::Map(text(json)),
+    }
+}
+
+async fn parse_secret(response: Response, sent: Option<&Material>) -> Result<SecretMaterial, ClientError> {
     let etag = header(&response, ETAG.as_str()).map(str::to_owned);
-    read_json::<SecretResponse>(response).await?.into_material(etag)
+    read_json::<SecretResponse>(response).await?.into_material(etag, sent)
 }
 
 fn decode(base64: &SecretText) -> Result<Zeroizing<Vec<u8>>, ClientError> {
@@ -81,7 +99,7 @@ impl Client {
         let version = version.map(|version| version.to_string());
         let query: Vec<_> = version.iter().map(|version| ("version", version.as_str())).collect();
         let response = at.client.execute(ApiRequest::read(at.secret()?.with(&query))).await?;
-        Ok(at.named(parse_secret(response).await?))
+        Ok(at.named(parse_secret(response, None).await?))
     }
 
     /// `GET /v1/secrets/{name}?keys=true`: a map with empty values, and without keys for other formats. It does
@@ -89,7 +107,7 @@ impl Client {
     pub async fn read_keys(&self, name: &str) -> Result<SecretMaterial, ClientError> {
         let at = self.locate(name).await?;
         let response = at.client.execute(ApiRequest::read(at.secret()?.with(&[("keys", "true")]))).await?;
-        Ok(at.named(parse_secret(response).await?))
+        Ok(at.named(parse_secret(response, None).await?))
     }
 
     /// `POST /v1/secrets`: creates a manual secret of any format.
@@ -102,7 +120,7 @@ impl Client {
         let at = self.locate(name).await?;
         let body = write::create_material(at.name(), material, options)?;
         let call = ApiRequest::keyed(Method::POST, Path::new("/v1/secrets")).with(body);
-        Ok(at.named(parse_secret(at.client.execute(call).await?).await?))
+        Ok(at.named(parse_secret(at.client.execute(call).await?, Some(material)).await?))
     }
 
     /// `POST /v1/secrets?source=`: creates a secret with a value that was read from `source`, so that offboarding follows
@@ -121,7 +139,7 @@ impl Client {
         if result.as_ref().is_err_and(|error| error.has_code(ErrorCode::UnknownParameter)) {
             return self.create_material(name, material, options).await;
         }
-        Ok(at.named(parse_secret(result?).await?))
+        Ok(at.named(parse_secret(result?, Some(material)).await?))
     }
 
     /// `PUT /v1/secrets/{name}`: updates the value, the settings or both. The format cannot change.
@@ -249,12 +267,17 @@ impl Client {
 
     /// `POST /v1/secrets/{name}/move`, with its history.
     pub async fn move_secret(&self, name: &str, to: &str) -> Result<SecretMetadata, ClientError> {
-        self.relocate(name, "/move", to).await
+        self.relocate(name, "/move", to, |to| json!(RelocateRequest { to })).await
     }
 
-    /// `POST /v1/secrets/{name}/copy`, with its history.
+    /// `POST /v1/secrets/{name}/copy`, without its past versions.
+    pub async fn copy_current_version(&self, name: &str, to: &str) -> Result<SecretMetadata, ClientError> {
+        self.relocate(name, "/copy", to, |to| json!(CopyRequest { to, history: false })).await
+    }
+
+    /// `POST /v1/secrets/{name}/copy`, with its past versions. Whoever can read the copy can read them.
     pub async fn copy_secret(&self, name: &str, to: &str) -> Result<SecretMetadata, ClientError> {
-        self.relocate(name, "/copy", to).await
+        self.relocate(name, "/copy", to, |to| json!(CopyRequest { to, history: true })).await
     }
 
     /// `POST /v1/shares`: creates a one-time code for the value.
@@ -291,13 +314,14 @@ impl Client {
         name: &str,
         action: &'static str,
         to: &str,
+        body: fn(String) -> serde_json::Value,
     ) -> Result<SecretMetadata, ClientError> {
         let at = self.locate(name).await?;
         // The server would look for a bare destination in the mount of the source.
         let is_ambiguous = FullPath::is_full(name) && !FullPath::is_full(to);
         let destination =
             if is_ambiguous { FullPath::of(self.mount(), to).to_string() } else { to.to_owned() };
-        let call = action_request(at.name(), action, &json!(RelocateRequest { to: destination }))?;
+        let call = action_request(at.name(), action, &body(destination))?;
         Ok(SecretMetadata { name: to.to_owned(), ..at.request(call.allow_long()).await? })
     }
 

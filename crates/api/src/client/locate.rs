@@ -20,6 +20,7 @@ use super::{ApiRequest, Client, ClientError, Path, header, path, read_json};
 use crate::error::ErrorCode;
 use crate::history::{DeletedSecret, DescribedSecret, SecretMaterial};
 use crate::secrets::{LOOKALIKE_HEADER, SecretMetadata, SecretValue};
+use crate::written::WrittenVersion;
 
 /// A mount can be replaced by one of another type, or by one above or below its path.
 const KNOWN_FOR: Duration = Duration::from_secs(60);
@@ -259,4 +260,5 @@ named! {
     SecretMaterial: name,
     SecretMetadata: name,
     SecretValue: name,
+    WrittenVersion: name,
 }

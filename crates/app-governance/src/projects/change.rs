@@ -47,6 +47,7 @@ impl Projects {
         if let Change::RequestRule(rule) = &mut change {
             Box::pin(self.find_groups(permit, rule)).await?;
         }
+        let tokenless = Box::pin(self.tokenless_warnings(permit, &change)).await?;
         for _ in 0..TRIES_MAX {
             match Box::pin(self.attempt(permit, &change, mode, audit)).await {
                 Err(ChangeError::Refused(
@@ -56,7 +57,11 @@ impl Projects {
                     | Refusal::ClusterSettingChanged
                     | Refusal::KeysChanged,
                 )) => audit.restart(),
-                result => return Ok(result?),
+                result => {
+                    let mut report = result?;
+                    report.warnings.extend(tokenless);
+                    return Ok(report);
+                }
             }
         }
         Err(AppError::unavailable(

@@ -8,18 +8,21 @@ use std::sync::Arc;
 
 use hyperion_vault_app::access::auth_mounts::AuthMounts;
 use hyperion_vault_app::access::logins::Logins;
+use hyperion_vault_app::access::tokenless_reads::{ReadAuth, TokenlessReads};
 use hyperion_vault_app::engines::Engines;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::{Resolved, SecretMounts};
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::{CUBBYHOLE_MOUNT, FixedMount, KvVersion, Mount, MountId};
+use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{ACTIONS, Attempt, Capability, Operation, REVIEW_PATH, Requirement};
 use hyperion_vault_core::state::table::secrets;
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_engine::{Verb, resolve};
 
 const TOKENLESS_READ: &str = "any client at an allowed address can read every secret in secret/ without a token (VAULT_READ_AUTH=none)";
+const UNPROTECTED_READ: &str = "any client at an allowed address can read it without a token, because it is in no project and no deny rule names it";
 const PUBLIC_ROUTE: &str = "this path needs no token";
 const NO_VAULT_API: &str =
     "this node does not serve the Vault API (VAULT_API_COMPAT), so only the web UI can use this path";
@@ -101,6 +104,7 @@ pub struct Questions {
     pub auth_methods: AuthMounts,
     pub fixed_routes: FixedRoutes,
     pub serves_vault_api: bool,
+    pub tokenless: TokenlessReads,
 }
 
 impl Questions {
@@ -109,13 +113,7 @@ impl Questions {
     ///
     /// # Errors
     /// [`AppError::Invalid`] for an unknown action, an invalid name, or a full path that has no such operation.
-    pub fn parse(
-        &self,
-        mount: &Mount,
-        action: &str,
-        text: &str,
-        reads_without_token: bool,
-    ) -> Result<Question, AppError> {
+    pub fn parse(&self, mount: &Mount, action: &str, text: &str) -> Result<Question, AppError> {
         let Some((_, operation)) = ACTIONS.into_iter().find(|(known, _)| *known == action) else {
             let names = ACTIONS.map(|(name, _)| name).join(", ");
             return Err(AppError::Invalid(format!("action must be one of {names}")));
@@ -143,11 +141,20 @@ impl Questions {
             question.warnings.push(format!("{text} is taken to mean {}{others}", question.path));
         }
         question.warn_if_layer(&self.replica.view())?;
-        let is_open = |attempt: &Attempt| matches!(attempt, Attempt::Secret { mount, operation: Operation::Read, .. } if mount.is_built_in());
-        if reads_without_token && question.attempts.iter().any(is_open) {
-            question.tokenless = Some(TOKENLESS_READ);
+        for attempt in &question.attempts {
+            if let Attempt::Secret { name, operation: Operation::Read, .. } = attempt
+                && self.is_open(name)?
+            {
+                let is_off = self.tokenless.mode() == ReadAuth::None;
+                question.tokenless = Some(if is_off { TOKENLESS_READ } else { UNPROTECTED_READ });
+            }
         }
         Ok(question)
+    }
+
+    /// Whether an allowed address can read the secret without a token.
+    pub fn is_open(&self, name: &SecretName) -> Result<bool, AppError> {
+        self.tokenless.is_open(&self.replica.view(), name)
     }
 
     /// Returns all interpretations of the text. The first is the one that other commands use.

@@ -1,28 +1,32 @@
-//! Warns when roles, policies or projects restrict reads, but this node serves reads without a token and so ignores them.
+//! Warns when a role, policy or project is about reading secrets that this node serves without a token.
 
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use hyperion_vault_app::access::tokenless_reads::has_policies;
+use hyperion_vault_app::access::tokenless_reads::{self, ReadAuth, has_policies};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject};
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_app::state::scan::{scan_settings, scan_table};
 use hyperion_vault_core::auth::{AuthMethod, ClusterSetting, SettingKind};
-use hyperion_vault_core::full_path::FullPath;
-use hyperion_vault_core::mount::BUILT_IN_MOUNT;
-use hyperion_vault_core::policy::{Action, Role};
+use hyperion_vault_core::policy::{Policy, Protection, Role};
 use hyperion_vault_core::project::Project;
 use hyperion_vault_core::state::Rows;
 use hyperion_vault_core::state::table::cluster_settings;
+use hyperion_vault_core::state::table::policies::StoredPolicy;
 use hyperion_vault_core::time::Timestamp;
 
-const CAUSE: &str = "Roles, projects and policies do not restrict reads through the native API: any address in \
-    VAULT_ALLOWED_IPS can read every secret in secret/ without a token.";
-const FIX: &str = "Set VAULT_READ_AUTH=token on every node to enforce them.";
+const NO_PROTECTION: &str = "With VAULT_READ_AUTH=none, roles, projects and policies do not restrict reads through the \
+    native API: any address in VAULT_ALLOWED_IPS can read every secret in secret/ without a token.";
+const OUTSIDE_PROJECTS: &str = "A role or policy allows reading secrets outside projects and deny rules, which any address \
+    in VAULT_ALLOWED_IPS can read without a token.";
+const FIX: &str = "Set VAULT_READ_AUTH=token on every node, once each reader has a token.";
 
-/// Registered on a node that serves reads without a token.
-pub struct TokenlessReads(pub Arc<Replica>);
+/// Registered on a node that serves some reads without a token.
+pub struct TokenlessReads {
+    pub replica: Arc<Replica>,
+    pub reads: tokenless_reads::TokenlessReads,
+}
 
 impl Source for TokenlessReads {
     fn name(&self) -> &'static str {
@@ -39,14 +43,22 @@ impl Source for TokenlessReads {
         findings: &'a mut Findings,
     ) -> BoxFuture<'a, Result<(), AppError>> {
         Box::pin(async move {
-            // A node that has not caught up would not know that the risk was accepted.
-            if self.0.check_prepared().is_err() {
+            let view = self.replica.view();
+            // A node that has not caught up would not know that the risk was accepted. Other sources report a missing key
+            // or an altered row.
+            let (Ok(()), Ok(Some(protection))) =
+                (self.replica.check_prepared(), self.reads.protection(&view))
+            else {
                 findings.unchecked(|_| true);
                 return Ok(());
-            }
-            let view = self.0.view();
-            if has_policies(&self.0)? || has_reading_role(&*view)? || has_project(&*view)? {
-                findings.add(Problem::new(Code::TokenlessReads, Subject::Cluster, now, CAUSE, FIX));
+            };
+            let (cause, has_others) = if self.reads.mode() == ReadAuth::None {
+                (NO_PROTECTION, has_policies(&self.replica)? || has_project(&*view)?)
+            } else {
+                (OUTSIDE_PROJECTS, has_reading_policy(&*view, &protection)?)
+            };
+            if has_others || has_reading_role(&*view, &protection)? {
+                findings.add(Problem::new(Code::TokenlessReads, Subject::Cluster, now, cause, FIX));
             }
             Ok(())
         })
@@ -54,18 +66,19 @@ impl Source for TokenlessReads {
 }
 
 /// A vault that guards reads only by address has `*` rules for its writers, so those count only if someone can log in.
-fn has_reading_role(rows: &dyn Rows) -> Result<bool, AppError> {
+fn has_reading_role(rows: &dyn Rows, protection: &Protection) -> Result<bool, AppError> {
     let has_logins = has_auth_method(rows)?;
-    let root = format!("/{BUILT_IN_MOUNT}/");
-    let is_built_in = |path: &str| {
-        !FullPath::is_full(path)
-            || path.starts_with(&root)
-            || path.strip_suffix('*').is_some_and(|prefix| root.starts_with(prefix))
-    };
     for role in scan_table::<Role>(rows) {
-        let role = role?;
-        let mut rules = role.rules.iter().filter(|rule| is_built_in(rule.path.as_str()));
-        if rules.any(|rule| rule.action == Action::Read || (rule.action == Action::Any && has_logins)) {
+        if protection.omits_reads_of_role(&role?, has_logins) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn has_reading_policy(rows: &dyn Rows, protection: &Protection) -> Result<bool, AppError> {
+    for stored in scan_table::<StoredPolicy>(rows).small_pages() {
+        if Policy::parse(&stored?.text).is_ok_and(|policy| protection.omits_reads_of_policy(&policy)) {
             return Ok(true);
         }
     }

@@ -37,9 +37,11 @@ pub(crate) use templated_acls::placeholder_value;
 use hyperion_vault_audit::AuditContext;
 use verification::{VERIFIED_BYTES_MAX, Verified};
 
-use crate::access::identity::entity_disabled;
+use crate::access::identity::{IdentityReader, entity_disabled};
 use crate::access::logins::Logins;
 use crate::access::previews::PreviewRules;
+pub use crate::access::tokenless_reads::ReadAuth;
+use crate::access::tokenless_reads::TokenlessReads;
 use crate::error::{AppError, TokenProblem};
 use crate::state::derived::DerivedCache;
 use crate::state::grants::GrantVerifier;
@@ -53,23 +55,13 @@ pub const BOOTSTRAP_TOKEN_BYTES_RECOMMENDED: usize = 16;
 /// The audit `detail` for a token whose row was removed or replaced.
 const REVOKED_OR_EXPIRED: &str = "revoked or expired token";
 
-/// The authentication that reads require in addition to an allowed address.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum ReadAuth {
-    /// No token is required.
-    #[default]
-    None,
-    /// A token whose role grants `read` on the name.
-    Token,
-}
-
 /// Verifies tokens and client addresses.
 pub struct Authenticator {
     replica: Arc<Replica>,
     grants: Arc<GrantVerifier>,
     readers: Allowlist,
     scrapers: Allowlist,
-    read_auth: ReadAuth,
+    tokenless: TokenlessReads,
     uses: Arc<TokenUses>,
     service_acls: Arc<ServiceAcls>,
     verified: DerivedCache<TokenFingerprint, Verified>,
@@ -123,7 +115,8 @@ impl Authenticator {
     ) -> Authenticator {
         let service_acls = Arc::default();
         let verified = DerivedCache::new(VERIFIED_BYTES_MAX).with_shared_part(Verified::acl_address);
-        Authenticator { replica, grants, readers, scrapers, read_auth, uses, service_acls, verified }
+        let tokenless = TokenlessReads::new(read_auth, Arc::clone(&grants));
+        Authenticator { replica, grants, readers, scrapers, tokenless, uses, service_acls, verified }
     }
 
     /// Shares the cache of compiled ACLs with `logins`. A login compiles the ACL that its token then needs.
@@ -188,12 +181,14 @@ impl Authenticator {
                 self.service_acls.of_named(token, &view, &self.grants)?.ok_or_else(altered)
             }
             Bearer::Service(token) => {
+                let now = self.replica.now(&view)?;
                 let resolved = self.enabled_entity(&view, &token.grant)?;
-                let temporary = self.temporary_grants(&view, resolved.as_ref(), self.replica.now(&view)?)?;
+                let temporary = self.temporary_grants(&view, resolved.as_ref(), now)?;
                 let previews = PreviewRules::of_token(&view, &self.grants, &token.grant)?;
-                let names = (&token.grant.policies, token.grant.roles.as_slice(), &previews);
+                let reader = IdentityReader::new(&view, &self.grants);
+                let held = self.service_acls.held_by(token, now, reader)?.ok_or_else(altered)?;
                 self.service_acls
-                    .with_temporary(names, &temporary, resolved.as_ref(), &view, &self.grants)?
+                    .of_held(&held, &previews, &temporary, resolved.as_ref(), &view, &self.grants)?
                     .ok_or_else(altered)
             }
         }

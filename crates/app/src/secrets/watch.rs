@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use hyperion_vault_core::limits::{SECRET_NAME_BYTES_MAX, WATCH_PREFIXES_MAX};
 use hyperion_vault_core::mount::Mount;
+use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::Watcher;
 use hyperion_vault_core::state::WATCH_SINCE;
 use hyperion_vault_core::state::table::changes;
@@ -21,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::feed::Feed;
 pub use self::stream::{Notice, Watch};
-use crate::error::AppError;
+use crate::error::{AppError, TokenProblem};
 use crate::state::replica::Replica;
 
 /// The longest silence on a stream.
@@ -146,6 +147,9 @@ fn authorize(authenticate: &Authenticate, prefixes: &[String]) -> Result<Watcher
     let watcher = authenticate()?;
     if prefixes.iter().all(|prefix| watcher.may_see_any(prefix)) {
         return Ok(watcher);
+    }
+    if watcher.principal.is_none() && prefixes.iter().all(|prefix| SecretName::parse(prefix).is_ok()) {
+        return Err(AppError::Unauthenticated { detail: "no bearer token", token: TokenProblem::Missing });
     }
     let message = "permission denied: watching requires list access under each prefix, or read access to the \
                    secret with exactly that name";

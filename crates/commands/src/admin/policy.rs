@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
 use hyperion_vault_admin::{Admin, AdminError, Resource};
-use hyperion_vault_core::policy::POLICY_BYTES_MAX;
+use hyperion_vault_core::policy::{POLICY_BYTES_MAX, Policy};
 use hyperion_vault_core::text_file;
 use serde_json::json;
 
@@ -18,6 +18,7 @@ use crate::editor::{Editor, wait_for_enter};
 use crate::failure::with_admin_hint;
 use crate::input::{display_name, read_bytes};
 use crate::output::{self, Format, line, report_error, table};
+use crate::protection::warn_of_policy;
 use crate::remote::Remote;
 use crate::value_input::has_piped_input;
 
@@ -55,6 +56,9 @@ struct CreatePolicy {
     name: String,
     /// File in HCL or JSON [default: standard input]
     file: Option<PathBuf>,
+    /// Only check the policy, and show which addresses would stop reading without a token
+    #[arg(long, conflicts_with = "json")]
+    dry_run: bool,
     #[command(flatten)]
     format: Format,
 }
@@ -92,6 +96,9 @@ struct EditPolicy {
     name: String,
     /// File with the new text, or - for standard input
     file: Option<PathBuf>,
+    /// Only check the policy, and show which addresses would stop reading without a token
+    #[arg(long, requires = "file", conflicts_with = "json")]
+    dry_run: bool,
     #[command(flatten)]
     format: Format,
 }
@@ -122,6 +129,7 @@ pub(super) fn run(args: &PolicyArgs) -> anyhow::Result<()> {
             admin.reject_missing(&policy).await?;
             show_holders(admin.client().holders("policy", &args.name).await);
             Lost::policy(&args.name).show_before_deletion(admin.client()).await;
+            warn_of_policy(admin.client(), &args.name, None).await;
             args.confirmation.remove(admin, &policy, consequence).await
         }
     })
@@ -132,8 +140,21 @@ async fn create(admin: &Admin, args: &CreatePolicy) -> anyhow::Result<()> {
         bail!("name a file, or pipe the policy to standard input");
     }
     let policy = Resource::policy(&args.name)?;
-    admin.create_policy(&policy, &read_file(args.file.as_deref().unwrap_or(Path::new("-")))?).await?;
+    let text = read_file(args.file.as_deref().unwrap_or(Path::new("-")))?;
+    if args.dry_run {
+        return preview(admin, &args.name, &text).await;
+    }
+    if Policy::parse(&text).is_ok_and(|parsed| parsed.has_denials()) {
+        warn_of_policy(admin.client(), &args.name, Some(&text)).await;
+    }
+    admin.create_policy(&policy, &text).await?;
     report(&args.format, "created", &policy)
+}
+
+async fn preview(admin: &Admin, name: &str, text: &str) -> anyhow::Result<()> {
+    Policy::parse(text).context("invalid policy")?;
+    warn_of_policy(admin.client(), name, Some(text)).await;
+    line("nothing was changed")
 }
 
 async fn show(admin: &Admin, args: &ShowPolicy) -> anyhow::Result<()> {
@@ -147,11 +168,16 @@ async fn show(admin: &Admin, args: &ShowPolicy) -> anyhow::Result<()> {
 async fn edit(admin: &Admin, args: &EditPolicy) -> anyhow::Result<()> {
     let policy = Resource::policy(&args.name)?;
     match &args.file {
-        Some(file) => admin.replace_policy(&policy, &read_file(file)?, None).await?,
+        Some(file) if args.dry_run => return preview(admin, &args.name, &read_file(file)?).await,
+        Some(file) => {
+            let text = read_file(file)?;
+            warn_of_policy(admin.client(), &args.name, Some(&text)).await;
+            admin.replace_policy(&policy, &text, None).await?;
+        }
         None if has_piped_input()? => {
             bail!("standard input would be ignored, so nothing was changed; pass - as the file to use it")
         }
-        None if edit_in_editor(admin, &policy).await? => {}
+        None if edit_in_editor(admin, &args.name, &policy).await? => {}
         None if args.format.json => {}
         None => return line("nothing was changed"),
     }
@@ -159,7 +185,7 @@ async fn edit(admin: &Admin, args: &EditPolicy) -> anyhow::Result<()> {
 }
 
 /// Returns whether the policy was changed.
-async fn edit_in_editor(admin: &Admin, policy: &Resource) -> anyhow::Result<bool> {
+async fn edit_in_editor(admin: &Admin, name: &str, policy: &Resource) -> anyhow::Result<bool> {
     let mut stored = admin.policy_text(policy).await?;
     let editor = Editor::prepare()?;
     let mut text = stored.clone();
@@ -168,6 +194,7 @@ async fn edit_in_editor(admin: &Admin, policy: &Resource) -> anyhow::Result<bool
         if text == stored {
             return Ok(false);
         }
+        warn_of_policy(admin.client(), name, Some(&text)).await;
         let Err(error) = admin.replace_policy(policy, &text, Some(&stored)).await else { return Ok(true) };
         if !io::stdin().is_terminal() {
             return Err(error.into());

@@ -38,9 +38,6 @@ use crate::prompt;
 use crate::remote::{MountRemote, block_on};
 use crate::secret::DialectArg;
 
-const TOKENLESS_READS: &str =
-    "warning: this vault allows reads without a token; a team needs VAULT_READ_AUTH=token";
-
 /// Turn this directory's .env files into environments.
 ///
 /// Shows a preview without values and asks for confirmation. Each .env.NAME becomes the map PROJECT/NAME, with a role
@@ -198,11 +195,6 @@ async fn import(
     let remarks = [preview::notes(&report.variables), report.remarks.clone()].concat();
     let rows = preview::files_table(&report.variables);
     super::show_preview(&args.format, !args.yes && !args.dry_run, &rows, &remarks)?;
-    if client.mount() == BUILT_IN_MOUNT
-        && matches!(client.cluster_with_tokenless_reads().await, Ok((_, Some(true))))
-    {
-        report_error(TOKENLESS_READS);
-    }
     if args.dry_run {
         return output::print(&args.format, &report, |_| "nothing was changed".to_owned());
     }

@@ -153,7 +153,7 @@ pub(super) async fn put(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
             Err(rejection) => return Err(with_hint(rejection)),
         },
     };
-    match (client.create_secret(&create_request(args, request)).await, rejection) {
+    match (client.create_secret_without_value(&create_request(args, request)).await, rejection) {
         (Ok(_), _) => {
             if is_supplied && args.rotate_every.is_some() && args.target.is_none() {
                 warn_of_replacement(&args.name);

@@ -1,15 +1,17 @@
 //! Decides which changes a watcher may see.
 
+use std::sync::Arc;
+
 use super::operation::Folder;
-use super::{Acl, Capability, Operation, Principal, permit_tokenless_read};
+use super::{Acl, Capability, Operation, Principal, Protection};
 use crate::name::SecretName;
 
 /// The permissions of a watcher at one moment.
 #[derive(Debug, Clone)]
 pub struct Watcher {
     pub principal: Option<Principal>,
-    /// Whether the client's address may read the built-in mount without a token.
-    pub reads_by_address: bool,
+    /// Set if the client's address may read, without a token, the secrets that this does not cover.
+    pub reads_by_address: Option<Arc<Protection>>,
 }
 
 impl Watcher {
@@ -18,8 +20,8 @@ impl Watcher {
     #[must_use]
     pub fn sees(&self, name: &SecretName, prefix: &str) -> bool {
         let may = |operation| self.principal.as_ref().is_some_and(|principal| principal.may(operation, name));
-        let may_read =
-            || may(Operation::Describe) || (self.reads_by_address && permit_tokenless_read(name).is_ok());
+        let is_open = || self.reads_by_address.as_ref().is_some_and(|protection| !protection.covers(name));
+        let may_read = || may(Operation::Describe) || is_open();
         let lists_folder = || self.principal.as_ref().is_some_and(|principal| may_list_name(principal, name));
         may(Operation::List) || lists_folder() || (name.as_str() == prefix && may_read())
     }

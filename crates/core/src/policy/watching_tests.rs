@@ -5,7 +5,7 @@ use super::*;
 use crate::mount::MountId;
 
 fn watcher(acl: Acl) -> Watcher {
-    Watcher { principal: Some(principal(acl)), reads_by_address: false }
+    Watcher { principal: Some(principal(acl)), reads_by_address: None }
 }
 
 fn name(text: &str) -> SecretName {
@@ -16,7 +16,7 @@ fn name(text: &str) -> SecretName {
 fn read_access_covers_only_an_exact_name() {
     let by_token = watcher(policy_acl(&[("secret/data/db/a", "read")]));
     assert!(!by_token.sees(&name("db/b"), "db/b"));
-    for watcher in [by_token, Watcher { principal: None, reads_by_address: true }] {
+    for watcher in [by_token, Watcher { principal: None, reads_by_address: Some(Arc::default()) }] {
         let prefixes = ["db/a", "db/", ""];
         assert_eq!(prefixes.map(|prefix| watcher.sees(&name("db/a"), prefix)), [true, false, false]);
         assert_eq!(prefixes.map(|prefix| watcher.may_see_any(prefix)), [true, false, false]);
@@ -43,7 +43,7 @@ fn role_reveals_the_names_that_it_covers() {
 
 #[test]
 fn other_mounts_are_hidden() {
-    let watcher = Watcher { reads_by_address: true, ..watcher(policy_acl(&[("*", "list")])) };
+    let watcher = Watcher { reads_by_address: Some(Arc::default()), ..watcher(policy_acl(&[("*", "list")])) };
     assert!(watcher.sees(&name("a"), "a"));
     assert!(!watcher.sees(&name("a").in_mount(Some(MountId::Kv([1; 16]))), "a"));
 }

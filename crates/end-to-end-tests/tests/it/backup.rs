@@ -3,6 +3,7 @@
 mod clouds;
 mod damage;
 mod imported_crls;
+mod kinds;
 mod levels;
 mod replacement;
 mod schedule;
@@ -10,6 +11,7 @@ mod scope;
 mod snapshot;
 mod steps;
 mod token_uses;
+mod undo;
 mod volume;
 
 use std::collections::BTreeMap;
@@ -187,7 +189,7 @@ async fn dry_run_reports_changes_without_applying_them() {
     vault.expect(Method::POST, "/v1/roles", json!({"name": "later"}), 201).await;
     vault.expect(Method::DELETE, "/v1/tokens/before", Value::Null, 204).await;
     let policy = json!({"policy": "path \"secret/data/a\" { capabilities = [\"read\"] }"});
-    vault.expect(Method::POST, "/v1/sys/policies/acl/later", policy, 200).await;
+    vault.expect(Method::POST, "/v1/sys/policies/acl/later", policy, 204).await;
     for (path, body) in [
         ("sys/auth/ci", json!({"type": "approle"})),
         ("auth/ci/role/shop", json!({"token_policies": "later"})),

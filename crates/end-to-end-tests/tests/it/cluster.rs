@@ -44,6 +44,7 @@ mod partition;
 mod pause;
 mod problems;
 mod production;
+mod protection;
 mod quorum_loss;
 mod readiness;
 mod recovery;

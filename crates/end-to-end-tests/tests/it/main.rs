@@ -60,6 +60,7 @@ mod outbound_tls;
 mod own_credentials;
 mod owners;
 mod projects;
+mod protection;
 mod recover;
 mod released;
 mod reload;

@@ -12,6 +12,7 @@ use hyperion_vault_api::material::{SecretAnswer, ValueForm, VersionAnswer};
 use hyperion_vault_api::secrets::{MaterialText, SecretMetadata, SecretValue, VersionInfo};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::time::rfc3339;
+use hyperion_vault_api::written::WrittenVersion;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::limits::memory::INLINE_BYTES_MAX;
 use hyperion_vault_app::secrets::{
@@ -100,6 +101,21 @@ pub(crate) fn value(status: StatusCode, opened: OpenedSecret) -> HandlerResult {
     let version = VersionTag::of(&opened.secret.id, opened.version);
     let bytes = value_body(opened)?.to_json().map_err(AppError::internal)?;
     Ok(with_etag(respond::secret_json(status, bytes), version))
+}
+
+/// Responds to a create or rotation. Only a caller who could also read the value gets it.
+pub(crate) fn written(status: StatusCode, opened: OpenedSecret, may_read: bool) -> HandlerResult {
+    if may_read {
+        return value(status, opened);
+    }
+    let body = WrittenVersion {
+        name: opened.secret.name.to_string(),
+        kind: opened.secret.kind.into(),
+        format: opened.secret.format.into(),
+        version: opened.version.get(),
+        created_at: rfc3339(opened.created_at),
+    };
+    Ok(with_etag(respond::json(status, &body), VersionTag::of(&opened.secret.id, opened.version)))
 }
 
 pub(super) async fn values(opened: Vec<Option<OpenedSecret>>) -> HandlerResult {

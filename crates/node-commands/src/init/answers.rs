@@ -87,7 +87,7 @@ pub(super) fn conclude(args: &InitArgs, layout: &Layout, draft: &mut Draft) -> a
         ensure!(draft.get(name) == Some(value), "--set {name} conflicts with what this setup needs; omit it");
     }
     draft.settings = layout.expand(std::mem::take(&mut draft.settings));
-    draft.set_default(READ_AUTH.name, "none");
+    draft.set_default(READ_AUTH.name, "protected");
     Ok(())
 }
 

@@ -112,11 +112,11 @@ pub(super) fn reminder(layout: &Layout) -> anyhow::Result<String> {
         "To change an answer, add its option to"
     } else if layout.read_settings()?.get(READ_AUTH.name).is_none_or(|value| value != "token") {
         return Ok(format!(
-            "Warning: vault.env lacks VAULT_READ_AUTH, so this node allows reads without a token. To require one:\n  {}",
+            "Warning: vault.env lacks VAULT_READ_AUTH, so this node serves secrets outside projects without a token. To require one:\n  {}",
             command(layout).literal("--set VAULT_READ_AUTH=token")
         ));
     } else {
-        "vault.env lacks VAULT_READ_AUTH, so a copy of it would allow reads without a token. To add the value in effect"
+        "vault.env lacks VAULT_READ_AUTH, so a copy of it would allow some reads without a token. To add the value in effect"
     };
     Ok(format!("{text}:\n  {}", command(layout)))
 }

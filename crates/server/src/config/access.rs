@@ -52,6 +52,7 @@ impl Access {
             proxy_protocol_from: env.parse(&PROXY_PROTOCOL_FROM, parse_addresses).unwrap_or_default(),
             read_auth: env.choice(&READ_AUTH, |text| match text {
                 "none" => Some(ReadAuth::None),
+                "protected" => Some(ReadAuth::Protected),
                 "token" => Some(ReadAuth::Token),
                 _ => None,
             }),

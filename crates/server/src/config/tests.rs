@@ -60,7 +60,7 @@ fn applies_defaults() {
     assert_eq!(settings.keys.data_key_cache_outage_ttl.get(), 0);
     assert!(settings.access.readers.is_empty());
     assert_eq!(settings.access.proxies, ProxyTrust::Nobody);
-    assert_eq!(settings.access.read_auth, ReadAuth::None);
+    assert_eq!(settings.access.read_auth, ReadAuth::Protected);
     assert_eq!(settings.hosts, AllowedHosts::default());
     assert!(settings.access.bootstrap_token.is_none());
     let lockout = settings.access.lockout;

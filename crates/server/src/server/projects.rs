@@ -1,13 +1,22 @@
-//! Assembles the use cases of projects.
+//! Assembles the use cases of projects, and of the protection that they give.
 
 use std::sync::Arc;
 
+use hyperion_vault_app::access::tokenless_reads::{ReadAuth, TokenlessReads};
 use hyperion_vault_app_governance::projects::{PreviewExpiry, Projects};
 use hyperion_vault_app_governance::review::AccessReview;
 
 use super::Components;
+use crate::config::Settings;
 
 impl Components {
+    /// For reports. With an empty allowlist, nothing is read without a token.
+    pub(super) fn tokenless_reads(&self, settings: &Settings) -> TokenlessReads {
+        let access = &settings.access;
+        let mode = if access.readers.is_empty() { ReadAuth::Token } else { access.read_auth };
+        TokenlessReads::new(mode, Arc::clone(&self.grants))
+    }
+
     pub(super) fn preview_expiry(&self, review: &AccessReview) -> PreviewExpiry {
         PreviewExpiry {
             projects: self.projects(review),
@@ -24,6 +33,7 @@ impl Components {
             mounts: Arc::clone(&self.secret_mounts),
             entropy: Arc::clone(&self.entropy),
             owner_names: Arc::new(review.clone()),
+            tokenless_readers: Arc::new(review.clone()),
         }
     }
 }

@@ -16,6 +16,7 @@ use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::access::policies::Policies;
 use hyperion_vault_app::access::roles::Roles;
 use hyperion_vault_app::access::service_tokens::ServiceTokens;
+use hyperion_vault_app::access::tokenless_reads::TokenlessReads;
 use hyperion_vault_app::access::tokens::Tokens;
 use hyperion_vault_app::cluster_settings::ClusterSettings;
 use hyperion_vault_app::engines::password_policies::PasswordPolicies;
@@ -207,6 +208,7 @@ impl Parts {
             node_id: node.node_id(),
             replica: self.replica.clone(),
             keys: self.keys.for_scans.clone(),
+            ring: self.keys.ring.clone(),
             peers: self.peers.clone(),
             sample: Arc::new(KeySample::new(self.replica.clone(), self.keys.for_scans.clone())),
             backups,
@@ -275,6 +277,7 @@ impl Parts {
             auth_methods: AuthMounts::new(replica.clone(), settings.clone(), entropy.clone()),
             fixed_routes: hyperion_vault_compat::route_rule,
             serves_vault_api: true,
+            tokenless: TokenlessReads::new(ReadAuth::Token, grants.clone()),
         };
         let record = Arc::new(AccessRecord::new(RecordDependencies {
             replica: replica.clone(),
@@ -291,6 +294,7 @@ impl Parts {
         People {
             review: review.clone(),
             projects: hyperion_vault_app_governance::projects::Projects {
+                tokenless_readers: Arc::new(review.clone()),
                 owner_names: Arc::new(review),
                 replica: replica.clone(),
                 grants: grants.clone(),

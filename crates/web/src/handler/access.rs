@@ -114,7 +114,7 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let names =
         directory.subjects.iter().map(|subject| subject.label().to_owned()).take(SUGGESTIONS_MAX).collect();
     let check = AccessCheck { subject, action, mount, path, subjects: names };
-    let result = check::run(ui, &user, &check, call.reads_without_token()).await?;
+    let result = check::run(ui, &user, &check).await?;
     render_view(
         StatusCode::OK,
         &Access { frame, check, result, tab, tables, panels, is_partial },

@@ -5,8 +5,7 @@ use hyperion_vault_app::access::tokenless_reads;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::replica::request;
 use hyperion_vault_app::state::revision;
-use hyperion_vault_app_governance::review::Grant;
-use hyperion_vault_app_governance::review::SubjectKind;
+use hyperion_vault_app_governance::review::{Grant, ProtectionChange, SubjectKind};
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::mount::KvVersion;
 use hyperion_vault_core::name::SecretName;
@@ -86,8 +85,18 @@ impl WebUi {
         if !permit.target().name.can_be_written() {
             return Err(AppError::Invalid("this built-in policy cannot be modified".to_owned()).into());
         }
+        let warnings = self.tokenless_warnings(user, permit.target().name.as_str(), Some(edit.0)).await;
         self.policies.write(&permit, edit, None, call.reads_without_token(), &mut call.audit).await?;
+        warnings.into_iter().for_each(request::notify);
         Ok(())
+    }
+
+    /// Call this before the policy is written, or deleted if there is no `text`. The change itself reports bad input.
+    async fn tokenless_warnings(&self, user: &User, name: &str, text: Option<&str>) -> Vec<String> {
+        match (user.reviewer(), ProtectionChange::policy(name, text)) {
+            (Ok(permit), Ok(change)) => self.access_review.protection_warnings(permit, change).await,
+            _ => Vec::new(),
+        }
     }
 }
 
@@ -140,8 +149,9 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     call.audit.set_name(&name);
     let permit = user.principal.permit(DeletePolicy(parse_name(&name)?.into()))?;
     let remaining = kept::before_deletion(ui, &user, SubjectKind::Policy, &name).await;
+    let opened = ui.tokenless_warnings(&user, &name, None).await;
     ui.policies.delete(&permit, &mut call.audit).await?;
-    remaining.into_iter().for_each(request::notify);
+    remaining.into_iter().chain(opened).for_each(request::notify);
     ui.redirect_with_notice(call, &Notice::new(NoticeKind::Deleted, &name), LIST)
 }
 

@@ -402,8 +402,6 @@ impl WebUi {
         call: &Call,
     ) -> Result<Option<Vec<Reader>>, HandlerError> {
         let Ok(permit) = user.admin() else { return Ok(None) };
-        // Tokenless reads cover only the built-in mount.
-        let is_built_in = call.mount().is_built_in();
         let reader = |role: &Role| {
             let granting = role.rules.iter().find(|rule| {
                 matches!(rule.action, Action::Read | Action::Any)
@@ -414,7 +412,7 @@ impl WebUi {
                 .then(|| Reader::Role { name: role.name.to_string(), path: path.filter(|_| !role.is_admin) })
         };
         let roles = self.roles.list_where(permit, |role| reader(role).is_some())?;
-        let tokenless = (is_built_in && call.reads_without_token()).then_some(Reader::Tokenless);
+        let tokenless = self.access_review.questions.is_open(name)?.then_some(Reader::Tokenless);
         let mut readers: Vec<Reader> = tokenless.into_iter().chain(roles.iter().filter_map(reader)).collect();
         let policies = self.policy_names(user)?;
         for policy in policies.iter().take(POLICIES_MAX) {

@@ -1,12 +1,13 @@
-//! Authorizes reads by client address (`VAULT_ALLOWED_IPS`) and, if configured, by token.
+//! Authorizes reads by client address (`VAULT_ALLOWED_IPS`) and, where one is needed, by token.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::allowlist::Allowlist;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{
-    Action, Denied, Operation, Principal, SecretPermit, permit_tokenless_read,
+    Action, Denied, Operation, Principal, Protection, SecretPermit, permit_tokenless_read,
 };
 
 use super::{Authenticator, PresentedToken, ReadAuth, TokenError};
@@ -18,49 +19,61 @@ const ADDRESS_NOT_ALLOWED: &str = "address not allowed";
 
 /// A client that is allowed to read secrets.
 pub enum Reader {
-    /// Authorized by address alone. May read any secret of the built-in mount, unless it presented a token that
-    /// must have the response wrapped.
+    /// Admitted by address, with the holder of a valid token if it presented one. [`Authenticator::permit_read`] decides
+    /// for each secret whether the address is enough.
     Address(Option<Box<Principal>>),
     /// Limited to the token's permissions.
     Token(Box<Principal>),
 }
 
-impl Reader {
+impl Authenticator {
+    /// Authorizes a read against the current state. Returns `None` if the secret needs a token, and the reader has no
+    /// valid one.
+    ///
     /// # Errors
-    /// [`AppError::Denied`] if the token may not read the secret.
-    pub fn permit(&self, name: &SecretName) -> Result<SecretPermit, AppError> {
-        match self {
-            Reader::Address(presented) => {
-                match presented
-                    .as_ref()
-                    .and_then(|principal| principal.wrapping_denial(Operation::Read, name))
-                {
-                    Some(denied) => Err(denied.into()),
-                    None => Ok(permit_tokenless_read(name)?),
-                }
-            }
-            Reader::Token(principal) => {
-                let permit = principal.authorize(Action::Read, name)?;
-                if principal.reads_temporarily(name) {
-                    request::note_temporary_read();
-                }
-                Ok(permit)
-            }
+    /// [`AppError::Denied`] if the secret needs a token, and the reader's may not read it.
+    pub fn permit_read(&self, reader: &Reader, name: &SecretName) -> Result<Option<SecretPermit>, AppError> {
+        let presented = match reader {
+            Reader::Token(principal) => return permit_by_token(principal, name).map(Some),
+            Reader::Address(presented) => presented.as_deref(),
+        };
+        // A token that may read does not depend on the projects and policies of others.
+        let has_right = self.tokenless.mode() == ReadAuth::Protected
+            && presented.is_some_and(|principal| principal.may(Operation::Read, name));
+        if has_right || !self.tokenless.is_open(&self.replica.view(), name)? {
+            return presented.map(|principal| permit_by_token(principal, name)).transpose();
+        }
+        match presented.and_then(|principal| principal.wrapping_denial(Operation::Read, name)) {
+            Some(denied) => Err(denied.into()),
+            None => Ok(Some(permit_tokenless_read(name)?)),
         }
     }
-}
 
-impl Authenticator {
-    /// Returns whether `client` may read without a token.
+    /// Returns whether a read by this caller from `client` would get the secret's value.
     #[must_use]
-    pub fn allows_tokenless_read(&self, client: IpAddr) -> bool {
-        self.read_auth == ReadAuth::None && self.readers.permits(client)
+    pub fn could_read(&self, principal: &Principal, name: &SecretName, client: IpAddr) -> bool {
+        let is_open = || {
+            self.tokenless.is_open(&self.replica.view(), name) == Ok(true)
+                && principal.wrapping_denial(Operation::Read, name).is_none()
+        };
+        self.readers.permits(client) && (principal.may(Operation::Read, name) || is_open())
     }
 
-    /// Returns whether any address may read current secret values without a token.
+    /// See [`TokenlessReads::protection`](crate::access::tokenless_reads::TokenlessReads::protection).
+    pub fn protection(&self) -> Result<Option<Arc<Protection>>, AppError> {
+        self.tokenless.protection(&self.replica.view())
+    }
+
+    /// Returns whether `client` may read some secrets without a token.
     #[must_use]
-    pub fn reads_without_token(&self) -> bool {
-        self.read_auth == ReadAuth::None && !self.readers.is_empty()
+    pub fn allows_tokenless_read(&self, client: IpAddr) -> bool {
+        self.tokenless.mode() != ReadAuth::Token && self.readers.permits(client)
+    }
+
+    /// Returns which reads need a token. With an empty allowlist, none succeeds without one.
+    #[must_use]
+    pub fn read_auth(&self) -> ReadAuth {
+        if self.readers.is_empty() { ReadAuth::Token } else { self.tokenless.mode() }
     }
 
     /// Returns whether `client` is on the read allowlist. A token may still be required.
@@ -69,7 +82,7 @@ impl Authenticator {
         self.readers.permits(client)
     }
 
-    /// Checks the client's address, and its token if reads require one.
+    /// Checks the client's address, and its token if all reads require one.
     ///
     /// # Errors
     /// [`AppError::ReaderDenied`] if the address is not allowed, or [`AppError::Denied`] if such a client has a valid
@@ -86,9 +99,9 @@ impl Authenticator {
             // A request with a valid token does not count towards a lockout.
             return Err(if is_known { reads_denied(client) } else { AppError::ReaderDenied(client) });
         }
-        match self.read_auth {
+        match self.tokenless.mode() {
             ReadAuth::Token => Ok(Reader::Token(Box::new(self.authenticate(token, client, audit)?))),
-            ReadAuth::None => {
+            ReadAuth::None | ReadAuth::Protected => {
                 Ok(Reader::Address(self.record_optional_actor(token, client, audit)?.map(Box::new)))
             }
         }
@@ -125,6 +138,14 @@ impl Authenticator {
         audit.detail(ADDRESS_NOT_ALLOWED);
         Err(Denied::Address { reason: "metrics are not allowed from this address", client }.into())
     }
+}
+
+fn permit_by_token(principal: &Principal, name: &SecretName) -> Result<SecretPermit, AppError> {
+    let permit = principal.authorize(Action::Read, name)?;
+    if principal.reads_temporarily(name) {
+        request::note_temporary_read();
+    }
+    Ok(permit)
 }
 
 /// See [`Authenticator::check_reader_address`].

@@ -165,7 +165,9 @@ async fn reviewer_gets_an_admins_reviews_and_nothing_else() {
     let nobody = user(&vault, "nobody", json!({})).await;
     let reviews =
         ["/v1/admin/audit", "/v1/admin/access", "/v1/admin/people", "/v1/admin/groups", "/v1/roles"];
-    for route in ROUTES.iter().filter(|route| !["/v1/watch", "/v1/admin/access/kept"].contains(&route.path)) {
+    for route in ROUTES.iter().filter(|route| {
+        !["/v1/watch", "/v1/admin/access/kept", "/v1/admin/access/tokenless"].contains(&route.path)
+    }) {
         if route.method == "GET" && reviews.iter().any(|path| route.path.starts_with(path)) {
             continue;
         }

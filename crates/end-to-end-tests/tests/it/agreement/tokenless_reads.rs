@@ -60,6 +60,15 @@ async fn roles_that_name_readers_cause_the_problem() {
         ("DELETE /v1/roles/reader", false),
         (r#"POST /v1/sys/auth/userpass {"type": "userpass"}"#, true),
         ("DELETE /v1/roles/writer", false),
+        (r#"PUT /v1/admin/projects/wiki {"environments": [{"name": "prod"}]}"#, false),
+        (
+            r#"PUT /v1/sys/policies/acl/db {"policy": "path \"secret/data/db\" { capabilities = [\"read\"] }"}"#,
+            true,
+        ),
+        (
+            r#"PUT /v1/sys/policies/acl/no {"policy": "path \"secret/data/db\" { capabilities = [\"deny\"] }"}"#,
+            false,
+        ),
     ] {
         let (status, body) = admin.send(request).await;
         assert!(status < 300, "{request}: {body}");

@@ -15,7 +15,7 @@ async fn new_leader_finishes_and_absent_node_follows() {
     let leader = cluster.leader().await;
     let policy = json!({"policy": "path \"secret/*\" { capabilities = [\"read\"] }"});
     for (path, body, status) in [
-        ("/v1/sys/policies/acl/readers", policy.clone(), 200),
+        ("/v1/sys/policies/acl/readers", policy.clone(), 204),
         ("/v1/sys/mounts/transit", json!({"type": "transit"}), 204),
         ("/v1/transit/encrypt/app", json!({"plaintext": "YQ=="}), 200),
         ("/v1/admin/kms/keys/replace", json!({"mount": "transit"}), 202),

@@ -63,6 +63,14 @@ async fn fails_no_requests() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs VAULT_RELEASED_BINARY: cargo xtask soak"]
+async fn locks_out_no_reader_with_a_token() {
+    let mut cluster = Cluster::prepare(3);
+    cluster.nodes.values_mut().for_each(|node| node.program = test_env::released_binary());
+    super::protection::upgrade_beside_readers(cluster).await;
+}
+
 /// Each release leads in turn. It rebuilds a node of the other from a snapshot, and hands over to it with its own vote.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs VAULT_RELEASED_BINARY: cargo xtask soak"]

@@ -107,7 +107,7 @@ async fn data_directory_of_a_killed_node_is_recovered() {
     let words = ["--data-dir", "data", "-i", "recovery.key", "-o", "new.jsonl"];
     expect_code(&recover_locally(&vault, &words), 1, "in use");
     let policy = json!({"policy": "path \"secret/*\" { capabilities = [\"read\"] }"});
-    vault.expect(Method::PUT, "/v1/sys/policies/acl/readers", policy.clone(), 200).await;
+    vault.expect(Method::PUT, "/v1/sys/policies/acl/readers", policy.clone(), 204).await;
     create(&vault, "last", "write").await;
     vault.kill();
 

@@ -128,9 +128,7 @@ async fn kv_patch_updates_value_and_password() {
 async fn with_userpass(settings: &[(&str, &str)], ttl_settings: Value) -> Vault {
     let vault = Vault::start(settings);
     vault.expect(Method::POST, "/v1/sys/auth/userpass", json!({"type": "userpass"}), 204).await;
-    // With tokenless reads, the response carries a warning.
-    let status = if settings.contains(&("VAULT_READ_AUTH", "token")) { 204 } else { 200 };
-    vault.expect(Method::POST, "/v1/sys/policies/acl/reader", json!({"policy": POLICY}), status).await;
+    vault.expect(Method::POST, "/v1/sys/policies/acl/reader", json!({"policy": POLICY}), 204).await;
     let mut user = json!({"password": "of eve, secret", "token_policies": "reader"});
     user.as_object_mut().unwrap().extend(ttl_settings.as_object().unwrap().clone());
     vault.expect(Method::POST, "/v1/auth/userpass/users/eve", user, 204).await;

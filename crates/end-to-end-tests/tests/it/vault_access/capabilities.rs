@@ -102,7 +102,7 @@ async fn password_and_policies_endpoints_change_only_their_field() {
 
 #[tokio::test]
 async fn policy_write_warns_while_reads_need_no_token() {
-    let api = Api(Vault::start(&[]));
+    let api = Api(Vault::start(&[("VAULT_READ_AUTH", "none")]));
     let body = json!({"policy": r#"path "secret/*" { capabilities = ["deny"] }"#});
     let response = api.post(ADMIN, "sys/policies/acl/none", body, 200).await;
     assert!(response["warnings"][0].as_str().unwrap().contains("VAULT_READ_AUTH"), "{response}");

@@ -55,7 +55,7 @@ impl Issuer {
         });
         let policy = r#"path "secret/data/shop/*" { capabilities = ["read"] }
             path "secret/metadata/*" { capabilities = ["list", "read"] }"#;
-        vault.expect(Method::POST, "/v1/sys/policies/acl/shop", json!({"policy": policy}), 200).await;
+        vault.expect(Method::POST, "/v1/sys/policies/acl/shop", json!({"policy": policy}), 204).await;
         for (path, body) in [
             ("sys/auth/oidc", json!({"type": "oidc"})),
             ("auth/oidc/config", config),

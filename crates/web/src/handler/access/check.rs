@@ -19,13 +19,12 @@ pub(super) async fn run(
     ui: &WebUi,
     user: &User,
     check: &AccessCheck,
-    is_tokenless: bool,
 ) -> Result<Option<AccessResult>, HandlerError> {
     if check.path.is_empty() {
         return Ok(None);
     }
     let is_listing = check.subject.is_empty();
-    let (Findings { findings, is_partial }, warnings) = match review(ui, user, check, is_tokenless).await {
+    let (Findings { findings, is_partial }, warnings) = match review(ui, user, check).await {
         Ok(found) => found,
         Err(error @ (AppError::NotFound(_) | AppError::Invalid(_))) => {
             return Ok(Some(AccessResult {
@@ -60,17 +59,12 @@ pub(super) async fn run(
 }
 
 /// Returns the findings, and the warnings about the question.
-async fn review(
-    ui: &WebUi,
-    user: &User,
-    check: &AccessCheck,
-    is_tokenless: bool,
-) -> Result<(Findings, Vec<String>), AppError> {
+async fn review(ui: &WebUi, user: &User, check: &AccessCheck) -> Result<(Findings, Vec<String>), AppError> {
     let mount = ui.secret_mounts.at(if check.mount.is_empty() { BUILT_IN_MOUNT } else { &check.mount })?;
     let action = if check.action.is_empty() { "read" } else { &check.action };
     let permit = user.reviewer()?;
     let mount = mount.ok_or(AppError::NO_SUCH_MOUNT)?;
-    let question = ui.access_review.questions.parse(&mount, action, &check.path, is_tokenless)?;
+    let question = ui.access_review.questions.parse(&mount, action, &check.path)?;
     let warnings = question.warnings.clone();
     let findings = match check.subject.as_str() {
         "" => ui.access_review.who_can(permit, question, Scope::Everything).await?,
