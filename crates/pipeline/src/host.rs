@@ -5,19 +5,20 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::http::HeaderMap;
-use axum::http::header::HOST;
+use axum::http::header::{ACCEPT_LANGUAGE, HOST};
 use axum::http::uri::Authority;
 use hyperion_vault_http::tls::ReloadableTls;
+
+use crate::Call;
 
 /// Host names accepted in addition to `localhost` and those in the TLS certificate.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AllowedHosts {
     /// Lowercase names. A leading `*.` matches one label.
     pub names: Vec<String>,
-    /// Whether tokenless reads with any other host name are rejected.
+    /// Whether any other host name is rejected for every client, and not only for a browser's tokenless requests.
     pub are_enforced: bool,
 }
 
@@ -25,25 +26,24 @@ pub struct AllowedHosts {
 pub struct HostNames {
     allowed: AllowedHosts,
     tls: Option<Arc<ReloadableTls>>,
-    was_warned: AtomicBool,
 }
 
 impl HostNames {
     #[must_use]
     pub fn new(allowed: AllowedHosts, tls: Option<Arc<ReloadableTls>>) -> HostNames {
-        HostNames { allowed, tls, was_warned: AtomicBool::new(false) }
+        HostNames { allowed, tls }
     }
 
-    /// Whether the request target and every `Host` header permit tokenless access.
+    /// Whether the web UI may be served under the request's host name.
     pub(crate) fn allows_request(&self, target: Option<&Authority>, headers: &HeaderMap) -> bool {
+        !self.allowed.are_enforced || self.knows_names(target, headers)
+    }
+
+    /// Whether the request target and every `Host` header name this server.
+    fn knows_names(&self, target: Option<&Authority>, headers: &HeaderMap) -> bool {
         let from_target = target.map(Authority::host);
         let from_headers = headers.get_all(HOST).iter().map(|value| parse_host(value.as_bytes()));
-        let mut hosts = from_target.map(strip_brackets).into_iter().chain(from_headers);
-        let Some(foreign) = hosts.find(|name| !self.is_allowed(name)) else { return true };
-        if !self.allowed.are_enforced {
-            self.warn_unenforced(foreign);
-        }
-        !self.allowed.are_enforced
+        from_target.map(strip_brackets).into_iter().chain(from_headers).all(|name| self.is_allowed(name))
     }
 
     fn is_allowed(&self, name: &str) -> bool {
@@ -57,18 +57,25 @@ impl HostNames {
             || self.allowed.names.iter().any(|pattern| matches_pattern(pattern, name))
             || is_in_certificate()
     }
+}
 
-    /// Warns once that host names are not enforced.
-    fn warn_unenforced(&self, name: &str) {
+impl Call {
+    /// Whether the request's host name permits access by address alone.
+    pub(crate) fn allows_access_by_address(&self) -> bool {
+        let hosts = &self.guard.hosts;
         // With TLS, the browser verifies the name against the certificate.
-        if self.tls.is_none() && !self.was_warned.swap(true, Ordering::Relaxed) {
-            tracing::warn!(
-                host = ?name.chars().take(64).collect::<String>(),
-                "tokenless reads are served for any host name, so a web page could read secrets through a browser on an \
-                 allowed address (DNS rebinding); list this server's names in VAULT_ALLOWED_HOSTS"
-            );
-        }
+        let is_checked =
+            hosts.allowed.are_enforced || (hosts.tls.is_none() && is_from_insecure_page(&self.headers));
+        !is_checked || hosts.knows_names(self.authority.as_ref(), &self.headers)
     }
+}
+
+/// Whether a browser may have sent the request for a page that it loaded over plain HTTP.
+///
+/// Under the Fetch standard, a page can change `Accept-Language` but not remove it, and cannot set `Sec-Fetch-Mode`, which
+/// browsers send only to HTTPS and loopback names. Most other clients send neither, and Node.js sends both.
+fn is_from_insecure_page(headers: &HeaderMap) -> bool {
+    headers.contains_key(ACCEPT_LANGUAGE) && !headers.contains_key("sec-fetch-mode")
 }
 
 /// Strips the port from a `Host` value. Invalid UTF-8 yields a name that matches nothing.

@@ -20,7 +20,7 @@ impl Call {
             Some(Admission::Guess) => Err(locked_out),
             Some(Admission::Credentials) => Ok(()),
             Some(Admission::Address)
-                if access.allows_tokenless_read(self.client) && self.has_allowed_host() =>
+                if access.allows_tokenless_read(self.client) && self.allows_access_by_address() =>
             {
                 Ok(())
             }

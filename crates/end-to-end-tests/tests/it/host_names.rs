@@ -52,12 +52,28 @@ async fn blocks_dns_rebinding_on_loopback() {
 }
 
 #[tokio::test]
-async fn non_loopback_listener_accepts_any_host_by_default() {
+async fn non_loopback_listener_refuses_only_web_pages_by_default() {
     let everywhere = ("VAULT_API_LISTEN", "0.0.0.0:0");
     let mut vault = vault(&[everywhere]).await;
     assert_statuses(&vault, FOREIGN, 200).await;
+    for (host, language, is_secure, status) in [
+        (FOREIGN, "en", false, 403),
+        (FOREIGN, "", false, 403),
+        (FOREIGN, "*", true, 200),
+        ("127.0.0.1", "en", false, 200),
+    ] {
+        for mut request in by_address(&vault, host) {
+            if is_secure {
+                request = request.header("sec-fetch-mode", "cors");
+            }
+            expect(request.header("accept-language", language), status).await;
+        }
+    }
+    let from_browser =
+        |path| vault.request(Method::GET, path).header("host", FOREIGN).header("accept-language", "en");
+    expect(from_browser("/v1/secrets/a").bearer_auth(ADMIN), 200).await;
+    assert!(from_browser("/ui/sign-in").send().await.unwrap().status().is_success());
     vault.terminate();
-    assert_eq!(vault.log().matches("list this server's names in VAULT_ALLOWED_HOSTS").count(), 1);
     vault.set("VAULT_ALLOWED_HOSTS", "vault.example.com, *.svc");
     vault.resume();
     for (host, status) in

@@ -13,8 +13,8 @@ use super::settings_table::ALLOWED_HOSTS;
 /// Longest DNS name, in bytes (RFC 1035, section 2.3.4).
 const NAME_BYTES_MAX: usize = 253;
 
-/// Without an explicit list, names are enforced only on a loopback listener with no proxy. This node cannot know the
-/// names that remote clients or proxies use.
+/// Without an explicit list, names are enforced for every client only on a loopback listener with no proxy. This node
+/// cannot know the names that remote clients or proxies use.
 pub(super) fn read_hosts(env: &mut Environment, listen: &Listen, behind_proxy: bool) -> AllowedHosts {
     let configured = env.parse(&ALLOWED_HOSTS, parse_names);
     let are_enforced = configured.is_some() || (is_loopback(listen) && !behind_proxy);
