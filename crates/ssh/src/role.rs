@@ -53,7 +53,7 @@ inputs! {
         allowed_domains: String => common,
         /// The extensions that can be requested, or * for all. Empty allows none.
         allowed_extensions: String,
-        /// The options that a request can set or override. Empty allows all.
+        /// The options that a request can set or override. Empty allows setting any, but overriding none.
         allowed_critical_options: String,
         /// An object, or NAME or NAME=VALUE on each line. A terminal needs permit-pty.
         default_extensions: DefaultOptions => common,
@@ -126,10 +126,6 @@ impl Role {
             (
                 self.allow_user_certificates && !allows_terminal,
                 "the role's certificates permit no terminal: for interactive logins, add permit-pty to default_extensions",
-            ),
-            (
-                !self.default_critical_options.0.is_empty() && self.allowed_critical_options.is_empty(),
-                "a request can override default_critical_options: to prevent that, set allowed_critical_options to none",
             ),
             (
                 self.allow_empty_principals,

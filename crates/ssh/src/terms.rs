@@ -143,14 +143,17 @@ fn ttl(host: &dyn Host, role: &Role, cert_type: CertType, fields: &Fields<'_>) -
     Ok(ttl)
 }
 
-/// Critical options restrict a certificate, so asking for one does not remove the role's others.
+/// Critical options restrict a certificate, so asking for one does not remove the role's others. Changing one of the
+/// role's, such as its `force-command`, needs explicit permission.
 fn critical_options(role: &Role, fields: &Fields<'_>) -> Result<Options, EngineError> {
     let requested = options::read(fields, "critical_options")?;
-    let refused = unlisted(&requested, &role.allowed_critical_options);
-    require(
-        role.allowed_critical_options.is_empty() || refused.is_empty(),
-        &format!("critical options not on allowed list: [{refused}]"),
-    )?;
+    let mut checked = requested.clone();
+    if role.allowed_critical_options.is_empty() {
+        checked
+            .retain(|name, value| role.default_critical_options.0.get(name).is_some_and(|own| own != value));
+    }
+    let refused = unlisted(&checked, &role.allowed_critical_options);
+    require(refused.is_empty(), &format!("critical options not on allowed list: [{refused}]"))?;
     Ok(role.default_critical_options.0.clone().into_iter().chain(requested).collect())
 }
 

@@ -40,6 +40,9 @@ def _role(draw: Draw) -> Object:
         allowed_user_key_lengths=draw.one(*lengths),
         not_before_duration=draw.one(0, 90),
     )
+    if "default_critical_options" in rare:
+        # Without this list, only OpenBao lets a request override the default.
+        rare = {"allowed_critical_options": "force-command"} | rare
     # The default lifetime differs deliberately, and the default key ID contains the hash of a generated key.
     return {"key_type": "ca", "ttl": draw.one("1h", "2h", "1000h"), "key_id_format": "{{role_name}}"} | usual | rare
 

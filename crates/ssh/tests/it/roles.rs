@@ -43,6 +43,11 @@ async fn refuses_what_the_role_does_not_allow() {
             json!({"critical_options": "force-command=sh"}),
             "not on allowed list",
         ),
+        (
+            json!({"default_critical_options": {"force-command": "uptime"}}),
+            json!({"critical_options": "force-command=sh"}),
+            "not on allowed list: [force-command]",
+        ),
         (json!({"allowed_user_key_lengths": {"ec": [384]}}), json!({"key_type": "ec"}), "key requirements"),
     ] {
         mount.role(role).await.unwrap();

@@ -3,8 +3,10 @@
 mod files;
 mod trust;
 
+use anyhow::bail;
 use clap::Args;
 use hyperion_vault_admin::SshSetup;
+use hyperion_vault_outbound::is_loopback;
 use serde_json::json;
 
 use self::files::{LOGIN_PATH, Server, certificates_in};
@@ -46,6 +48,18 @@ pub(super) struct SshSetupArgs {
 }
 
 pub(super) fn run(args: &SshSetupArgs, remote: &Remote) -> anyhow::Result<()> {
+    let is_exposed = |address: &&String| {
+        !address.starts_with("https://") && !address.parse().is_ok_and(|url| is_loopback(&url))
+    };
+    if args.vault_url.is_empty()
+        && let Some(address) = remote.addresses().iter().find(is_exposed)
+    {
+        bail!(
+            "nothing was changed, because servers would fetch their trusted keys from {address}, and without HTTPS \
+             anyone on the way can replace them; pass the vault's https:// address as --vault-url, or this one if the \
+             network itself is encrypted"
+        );
+    }
     let mount = args.mount.trim_matches('/');
     let names_from = args.names_from.as_deref();
     let setup =
@@ -69,11 +83,6 @@ pub(super) fn run(args: &SshSetupArgs, remote: &Remote) -> anyhow::Result<()> {
     let addresses = if args.vault_url.is_empty() { remote.addresses() } else { args.vault_url.clone() };
     let files =
         Server { addresses: &addresses, mount, authorities: &authorities, host: host.as_ref() }.files();
-    if addresses.iter().any(|address| !address.starts_with("https://")) {
-        report_error(
-            "warning: without HTTPS, anyone between a server and the vault can replace the trusted keys",
-        );
-    }
     let policy = has_people.then(|| setup.policy_name());
     if !args.format.json {
         created.iter().for_each(|item| report_error(&printable(&format!("created {item}"))));

@@ -324,3 +324,12 @@ fn sync_trusts_the_ca_of_the_vault() {
     expect_code(&script(&vault, "vault-sync").output().unwrap(), 1, "certificate");
     expect_code(&script(&vault, "vault-sync").env("VAULT_CACERT", &combined).output().unwrap(), 0, "");
 }
+
+#[test]
+fn setup_gives_servers_plain_http_only_when_asked() {
+    let vault = Vault::start(&[]);
+    let plain = "http://vault.invalid:8200";
+    let setup = ["setup", "ssh", "--users", "deploy"];
+    expect_code(&command(&vault, &setup).env("VAULT_ADDR", plain).output().unwrap(), 1, "without HTTPS");
+    expect_code(&command(&vault, &setup).args(["--vault-url", plain]).output().unwrap(), 0, plain);
+}
