@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use clap::Args;
 use futures::future::join_all;
 use hyperion_vault_app_operations::cluster::HostPort;
@@ -23,7 +23,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Turn this node into a single-node cluster after quorum is permanently lost.
 ///
-/// Stop this node first. Its entire log is kept, so choose the most up-to-date surviving node. Writes that never
+/// Stop this node and the other members first. Its entire log is kept, so choose the most up-to-date surviving node. Writes that never
 /// reached it are lost. The other nodes must rejoin with empty data directories.
 #[derive(Args)]
 #[command(after_help = "Example:
@@ -32,6 +32,9 @@ pub struct RecoverArgs {
     /// The node's data directory (VAULT_DATA_DIR); VAULT_DB_PATH also applies
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
+    /// Don't check that the other members are stopped, if a proxy or another program answers at their addresses
+    #[arg(long)]
+    others_are_stopped: bool,
     /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
@@ -39,7 +42,9 @@ pub struct RecoverArgs {
 
 pub fn run(args: &RecoverArgs) -> anyhow::Result<()> {
     let state_file = state_file_in(&args.data_dir);
-    warn_about_live_peers(&state_file).context("nothing was changed")?;
+    if !args.others_are_stopped {
+        check_peers_are_stopped(&state_file).context("nothing was changed")?;
+    }
     let warning = format!(
         "The node at {} will become a single-node cluster.\nWrites that never reached it will be lost, and \
          the other members must rejoin with empty data directories.\nContinue only if quorum is permanently \
@@ -52,7 +57,7 @@ pub fn run(args: &RecoverArgs) -> anyhow::Result<()> {
 }
 
 /// The command has no cluster secret, so it can tell only that something listens at a member's address.
-fn warn_about_live_peers(state_file: &Path) -> anyhow::Result<()> {
+fn check_peers_are_stopped(state_file: &Path) -> anyhow::Result<()> {
     let peers = match peers_of_node(state_file) {
         // The recovery itself decides whether the files are usable.
         Err(RecoveryError::Recover(error)) => {
@@ -65,14 +70,13 @@ fn warn_about_live_peers(state_file: &Path) -> anyhow::Result<()> {
         accepts_connections(address).await.then(|| format!("node {id} at {}", printable(address)))
     });
     let live = Vec::from_iter(block_on(async { Ok(join_all(probes).await) })?.into_iter().flatten());
-    if !live.is_empty() {
-        report_error(&format!(
-            "warning: other members seem to be running: {}.\nIf they form a majority with this node, start it again \
-             instead of recovering it. Otherwise stop them first, because a recovery discards the writes that only \
-             they have.",
-            live.join(", ")
-        ));
-    }
+    ensure!(
+        live.is_empty(),
+        "other members seem to be running: {}. If they form a majority with this node, start it again instead of \
+         recovering it. Otherwise stop them first, because a recovery discards the writes that only they have. If \
+         something else answers there, pass --others-are-stopped",
+        live.join(", ")
+    );
     Ok(())
 }
 

@@ -102,11 +102,11 @@ fn check_source(settings: &Variables, cluster: &ClusterReport) -> anyhow::Result
              name for all nodes, first give this one its own address in VAULT_PEERS, restart it, and write a new join file"
         ));
     }
-    if settings.node.forms_cluster {
-        report_error(
-            "warning: set VAULT_FORM_CLUSTER=false on the existing nodes, or one that loses its disk may form a second cluster",
-        );
-    }
+    // A node that knows of other members asks them before it forms a cluster.
+    ensure!(
+        !settings.node.forms_cluster || settings.node.has_others(),
+        "this node would form a second cluster if it lost its disk; set VAULT_FORM_CLUSTER=false and restart it first"
+    );
     Ok(())
 }
 

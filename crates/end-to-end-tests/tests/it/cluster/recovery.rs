@@ -43,10 +43,12 @@ async fn recovered_cluster_rejects_old_members() {
     let data_dir = cluster.nodes[&1].data_dir();
     let files = || ["vault.redb", "vault.raft.log"].map(|name| std::fs::read(data_dir.join(name)).unwrap());
     let before = files();
-    let (succeeded, text) = cluster.recover(1, &[]);
-    let warning = format!("seem to be running: node 3 at {}.", cluster.raft_address(3));
-    assert!(!succeeded && text.contains(&warning), "{text}");
-    assert!(files() == before, "a declined recovery changed a file");
+    let (succeeded, text) = cluster.recover(1, &["--others-are-stopped"]);
+    assert!(!succeeded && text.contains("confirmation required"), "{text}");
+    let (succeeded, text) = cluster.recover(1, &["--yes"]);
+    let refusal = format!("seem to be running: node 3 at {}.", cluster.raft_address(3));
+    assert!(!succeeded && text.contains(&refusal), "{text}");
+    assert!(files() == before, "a refused recovery changed a file");
 
     cluster.kill(3);
     let (succeeded, text) = cluster.recover(1, &["--yes"]);

@@ -65,6 +65,10 @@ async fn grows_to_three_loses_all_and_rebuilds() {
     let abandoned = Machine::new();
     add(&ada, &abandoned, 2, &abandoned, 1, "run it on a node");
     add(&ada, &first, 1, &abandoned, 1, "already a member");
+    let settings = fs::read_to_string(first.file("vault.env")).unwrap();
+    fs::write(first.file("vault.env"), settings.replace("FORM_CLUSTER=false", "FORM_CLUSTER=true")).unwrap();
+    add(&ada, &first, 2, &abandoned, 1, "would form a second cluster");
+    fs::write(first.file("vault.env"), settings).unwrap();
     add(&ada, &first, 2, &abandoned, 0, "");
     assert!(run(&ada, "cluster status").contains("has not joined yet"));
     fs::write(ada.home.path().join(".env"), "API_KEY=for-the-team\n").unwrap();
