@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use hyperion_vault_auth::inert::{self, Kind};
 use hyperion_vault_auth::token_fields::{self, TokenFields};
 use hyperion_vault_auth::{AuthError, LoginOption, invalid, merged};
-use hyperion_vault_core::auth::JwtRole;
+use hyperion_vault_core::auth::{InertChange, JwtRole};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::FieldKind::Choice;
 use hyperion_vault_engine::fields::Fields;
@@ -148,11 +148,17 @@ pub(super) fn apply(old: Option<JwtRole>, fields: &Fields<'_>) -> Result<JwtRole
         ..JwtRole::default()
     });
     let had_groups = role.groups_claim.is_some();
+    let refused_merge_requests = role.refuses_merge_requests();
     new.store(&mut role)?;
     role.token = token_fields::read(fields)?.apply(role.token)?;
     role.inert = inert::read(INERT, fields)?.apply(role.inert);
     if role.groups_claim.is_some() && !had_groups {
         GROUPS_REQUIRED_DEFAULT.set(&mut role.token.inert, &true);
+    }
+    // Binding a further claim narrows a role, so it must not admit merge requests.
+    let field = JwtRole::MERGE_REQUESTS_FIELD;
+    if refused_merge_requests && !role.refuses_merge_requests() && fields.text(field)?.is_none() {
+        role.token.inert = InertChange(vec![(field, Some(true.to_string()))]).apply(role.token.inert.take());
     }
     check(&role)?;
     Ok(role)

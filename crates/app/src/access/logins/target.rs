@@ -179,7 +179,19 @@ impl RouteTarget<'_> {
             }
             Ok(new)
         };
-        self.logins.settings.change_row(&self.permit, self.key, self.audit, change).await?;
+        if kind == SettingKind::User && request::expects_absence() {
+            let identities = logins.identities();
+            Box::pin(identities.create_user(
+                &logins.settings,
+                &self.permit,
+                (mount, name),
+                self.audit,
+                change,
+            ))
+            .await?;
+        } else {
+            logins.settings.change_row(&self.permit, self.key, self.audit, change).await?;
+        }
         self.warnings.extend(warning.into_inner());
         notice.into_inner().into_iter().for_each(request::notify);
         Ok(())
@@ -216,17 +228,10 @@ fn implied_refusal(setting: &ClusterSetting) -> Option<bool> {
 }
 
 fn merge_request_notice(refused_before: Option<bool>, new: &ClusterSetting) -> Option<&'static str> {
-    match (refused_before?, implied_refusal(new)?) {
-        (true, false) => Some(
-            "this role no longer refuses GitLab's merge requests, because its claims have changed; to refuse them, set \
-             refuse_merge_requests=true",
-        ),
-        (false, true) => Some(
-            "this role now refuses GitLab's merge requests, because it binds exactly the four claims of a branch; to \
-             admit them, set refuse_merge_requests=false",
-        ),
-        (true, true) | (false, false) => None,
-    }
+    (!refused_before? && implied_refusal(new)?).then_some(
+        "this role now refuses GitLab's merge requests, because it binds exactly the four claims of a branch; to admit \
+         them, set refuse_merge_requests=false",
+    )
 }
 
 impl SecretIds for RouteTarget<'_> {
