@@ -86,8 +86,7 @@ impl Secrets {
         };
         let kms_timeout = KeyTimeout::begin();
         let _lock = kms_timeout.lock(&self.replica, name).await?;
-        // Roles predate `cas_required`, and their clients send no version.
-        let lacks_version = change.is_unconditional_write() && !permit.is_update_by_role();
+        let lacks_version = change.is_unconditional_write();
         let reminder = self.date_reminder(name, &change)?;
         let updated = self.update_with_metadata(name, &change, lacks_version, kms_timeout, audit).await?;
         if let Some(reminder) = reminder {

@@ -196,16 +196,14 @@ fn data_deny_blocks_native_only_operations() {
 }
 
 #[test]
-fn permit_tracks_operations_and_role_grants() {
+fn permit_tracks_operations() {
     let (role, name) = (Role::built_in(Timestamp::EPOCH).unwrap(), SecretName::parse("db").unwrap());
     let admin = Principal::from_role(TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"), &role);
     let both = [Operation::Update, Operation::UpdateMetadata];
     let permit = admin.authorize_all(&both, &name).unwrap();
-    assert!(permit.name_for_all(&both).is_ok() && permit.is_update_by_role());
+    assert!(permit.name_for_all(&both).is_ok());
     assert!(permit.name_for_all(&[Operation::Update, Operation::Read]).is_err());
     assert!(permit.name_for_all(&[]).is_err());
-    let root = Principal { acl: Arc::new(Acl::root()), ..admin };
-    assert!(!root.authorize_all(&both, &name).unwrap().is_update_by_role());
 }
 
 fn policy(rules: &[(&str, &'static str)]) -> Policy {

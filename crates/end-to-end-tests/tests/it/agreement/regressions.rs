@@ -98,13 +98,16 @@ async fn list_authorization_for_policies_and_roles() {
 
 /// Regression test: the native API ignored `cas_required`.
 #[tokio::test]
-async fn cas_required_binds_policies_in_the_native_api() {
+async fn cas_required_binds_everyone_in_the_native_api() {
     let (fixture, caller) = start(State::CheckAndSet, &[("secret/data/*", "update")]).await;
     assert!(caller.expect(WRITE, 400).await.contains("If-Match"));
     for (version, status) in [("*", 400), ("\"1\"", 412), ("\"2\"", 200)] {
         expect(caller.build(WRITE).header("if-match", version), status).await;
     }
-    role_holder(&fixture, "update").await.expect(WRITE, 200).await;
+    let by_role = role_holder(&fixture, "update").await;
+    by_role.expect(WRITE, 400).await;
+    fixture.admin.expect(WRITE, 400).await;
+    expect(by_role.build(WRITE).header("if-match", "\"3\""), 200).await;
 
     fixture.prepare(State::Map).await;
     fixture.admin.json(r#"POST /v1/secret/config {"cas_required":true}"#).await;
@@ -168,14 +171,15 @@ async fn rotation_respects_narrower_data_rule() {
 /// The caller could otherwise undelete and read the versions at the destination.
 #[tokio::test]
 async fn copying_deleted_versions_requires_undelete_on_source() {
-    const COPY: &str = r#"POST /v1/secrets/app/db/copy {"to":"lab/db"}"#;
+    const COPY: &str = r#"POST /v1/secrets/app/db/copy {"to":"lab/db","history":true}"#;
     let (fixture, caller) =
         start(State::VersionDeleted, &[("secret/*", ALL), ("secret/undelete/app/*", "deny")]).await;
     let token = token_with_permissions(&fixture.vault, "copier", &[("read", "app/*"), ("*", "lab/*")]).await;
     Caller::sign_in(&fixture.vault, &token).await.expect(COPY, 403).await;
-    for action in ["copy", "move"] {
-        assert!(caller.expect(&COPY.replace("copy", action), 403).await.contains("deleted versions"));
-        caller.send(&format!("POST /ui/{action}/app/db to=lab/db")).await;
+    // The move is within the paths of the policy's rules, so it lifts none.
+    for (action, request) in [("copy", COPY), ("move", r#"POST /v1/secrets/app/db/move {"to":"app/new"}"#)] {
+        assert!(caller.expect(request, 403).await.contains("deleted versions"));
+        caller.send(&format!("POST /ui/{action}/app/db to=lab/db&history=")).await;
         fixture.admin.expect("GET /v1/secrets/lab/db", 404).await;
     }
     fixture.admin.json(r#"POST /v1/secret/destroy/app/db {"versions":[1]}"#).await;
