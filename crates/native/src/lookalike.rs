@@ -1,8 +1,9 @@
-//! Warns when a name in the built-in mount looks like a full path that lacks its leading slash.
+//! Handles a name in the built-in mount that looks like a full path that lacks its leading slash.
 
 use axum::http::HeaderValue;
 use axum::response::Response;
 use hyperion_vault_api::secrets::LOOKALIKE_HEADER;
+use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::policy::Principal;
@@ -10,6 +11,19 @@ use hyperion_vault_pipeline::Call;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
 const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'%');
+
+/// Refuses such a name for a new secret, unless the request has named its mount.
+pub(crate) fn check_new(
+    name: &str,
+    mounts: &SecretMounts,
+    caller: &Principal,
+    call: &mut Call,
+) -> Result<(), AppError> {
+    if call.take_mount_parameter()?.is_some() || FullPath::is_full(name) {
+        return Ok(());
+    }
+    mounts.check_bare_name(caller, name)
+}
 
 /// Adds the header unless the request has named its mount. The request has succeeded, so this never fails.
 pub(crate) fn with_warning(

@@ -4,6 +4,7 @@ use hyperion_vault_core::auth::KvMount;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, Mount};
 use hyperion_vault_core::policy::{Denied, Principal};
+use hyperion_vault_core::state::table::secrets;
 
 use super::SecretMounts;
 use crate::error::AppError;
@@ -72,5 +73,24 @@ impl SecretMounts {
     pub fn lookalike(&self, name: &str) -> Result<Option<Mount>, AppError> {
         let Some((folder, _)) = name.rsplit_once('/') else { return Ok(None) };
         Ok(self.containing(folder)?.filter(|mount| !mount.is_built_in()))
+    }
+
+    /// Refuses a bare name for a new secret if it probably lacks the slash of a full path. In the built-in mount, the
+    /// value would have other readers, and might need no token.
+    ///
+    /// A folder that exists there is taken as meant, so that a new mount stops no program that uses the folder.
+    pub fn check_bare_name(&self, caller: &Principal, name: &str) -> Result<(), AppError> {
+        let Some(other) = self.lookalike(name)?.filter(|other| caller.can_see_mount(other.path())) else {
+            return Ok(());
+        };
+        let other = other.path();
+        let folder = secrets::Scope { mount: None, prefix: &format!("{other}/") };
+        if !secrets::page(&*self.replica.view(), folder, None, 1)?.is_empty() {
+            return Ok(());
+        }
+        Err(AppError::Invalid(format!(
+            "the name starts with the path of the mount {other}, so nothing was changed; write /{other}/… for that \
+             mount, or /{BUILT_IN_MOUNT}/{other}/… for the built-in one (in the API, pass ?mount=)"
+        )))
     }
 }

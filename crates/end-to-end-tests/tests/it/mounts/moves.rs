@@ -56,9 +56,18 @@ async fn moves_between_mounts_with_permission_in_both() {
 async fn lookalike_warning_names_only_visible_mounts() {
     let (vault, admin) = start(&[]).await;
     let outsider = limited(&vault, &admin, &[("secret/*", "create")]).await;
+    let new =
+        |name: &str| format!("POST /v1/secrets {}", json!({"name": name, "kind": "manual", "value": "v"}));
+    admin.expect(&new("plain"), 201).await;
+    let relocations =
+        ["move", "copy"].map(|verb| format!(r#"POST /v1/secrets/plain/{verb} {{"to":"team/kv/a"}}"#));
+    for request in relocations.into_iter().chain([new("team/kv/a")]) {
+        assert!(admin.expect(&request, 400).await.contains("write /team/kv/"), "{request}");
+    }
+    // Once the folder exists in the built-in mount, the name is taken as meant.
     for (caller, name, query, expected) in [
-        (&admin, "team/kv/ä", "", Some("/team/kv/%C3%A4")),
         (&admin, "team/kv/b", "?mount=secret", None),
+        (&admin, "team/kv/ä", "", Some("/team/kv/%C3%A4")),
         (&admin, "team/kv2/c", "", None),
         (&outsider, "team/kv/d", "", None),
     ] {

@@ -64,8 +64,10 @@ async fn commands_take_full_paths() {
     ] {
         cli.expect(line, code, words);
     }
+    cli.piped("secret put team/kv/key", "v", 1, "write /team/kv/");
+    cli.piped("secret put /secret/team/kv/key", "v", 0, "created");
     cli.piped("secret put team/kv/key", "v", 0, "warning: team/kv/key means /secret/team/kv/key");
-    cli.expect("secret cp /old/db old/other", 0, "write /old/other");
+    cli.expect("secret cp /old/db old/other", 1, "write /old/other or /secret/old/other");
     assert_eq!(cli.once("team/kv/data/env", "read").ok("secret get /team/kv/env --field A"), "1");
     cli.once("team/kv/data/env", "read").expect("secret get /old/db", 4, "denied");
 }
