@@ -203,7 +203,7 @@ impl OneTimeStore {
     ) -> Result<bool, AppError> {
         audit.set_name(&row.accessor.to_string());
         if let Some(secret) = &row.secret {
-            audit.set_supplied([(secret.path.clone(), None)]);
+            audit.set_supplied([(secret.audited_name(), None)]);
         }
         let command = Command::TakeOneTime(TakeOneTime { fingerprint: row.fingerprint });
         Ok(none_if_missing(self.replica.change(command, audit).await)?.is_some())

@@ -88,7 +88,7 @@ impl Shares {
         audit: &mut AuditContext,
     ) -> Result<Share, AppError> {
         let secret = new.secret;
-        audit.set_supplied(secret.iter().map(|secret| (secret.path.clone(), None)));
+        audit.set_supplied(secret.iter().map(|secret| (secret.audited_name(), None)));
         let new = NewOneTime {
             content: &new.value,
             ttl: new.lifetime,

@@ -18,6 +18,7 @@ mod previews;
 mod projects;
 mod quotas;
 mod secrets;
+mod shares;
 mod ssh;
 mod temporary_access;
 mod totp;
@@ -137,6 +138,7 @@ impl Workload {
                 identity_tokens::step(&self.client).await;
             } else if random.percent(6) {
                 ldap::step(&self.client).await;
+                shares::step(&self.client).await;
             } else if random.percent(5) {
                 aws::step(&self.client).await;
             } else if random.percent(15) {

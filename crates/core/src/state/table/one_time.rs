@@ -6,6 +6,8 @@ use minicbor::{Decode, Encode};
 use super::deadlines::{self, Deadline, ExpiringItem};
 use super::share_makers::{self, Maker};
 use super::{Key, Keyed, Tag, after, holdings, key, record, records};
+use crate::full_path::rest_below;
+use crate::mount::BUILT_IN_MOUNT;
 use crate::service_token::{Accessor, TokenText};
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
@@ -64,6 +66,15 @@ pub struct SharedSecret {
     /// Whether the value is a JSON object with the keys of a map or login.
     #[n(1)]
     pub has_keys: bool,
+}
+
+impl SharedSecret {
+    /// As in other audit records, a secret of the built-in mount has its bare name.
+    #[must_use]
+    pub fn audited_name(&self) -> String {
+        let bare = self.path.strip_prefix('/').and_then(|path| rest_below(BUILT_IN_MOUNT, path));
+        bare.unwrap_or(&self.path).to_owned()
+    }
 }
 
 impl OneTimeResponse {

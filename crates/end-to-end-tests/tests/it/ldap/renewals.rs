@@ -23,7 +23,7 @@ async fn a_short_ttl_limits_what_one_renewal_adds() {
     let (_slapd, mount) = start().await;
     let login = mount.log_in("bob").await;
     let token = login["client_token"].as_str().unwrap();
-    for (ttl, hours) in [("15m", 10), ("24h", 24), ("48h", 72), ("0", 72)] {
+    for (ttl, hours) in [("15m", 10), ("24h", 24), ("48h", 72), ("0", 10)] {
         mount.configure(json!({"token_ttl": ttl})).await;
         let renewed =
             send(&mount.vault, token, "POST auth/token/renew-self", json!({"increment": "72h"}), 200).await;

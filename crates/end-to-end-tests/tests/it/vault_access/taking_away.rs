@@ -1,5 +1,6 @@
 //! What ends with a right, a password or a token, and what does not. `careers/routes/removals.rs` tries every removal.
 
+use hyperion_vault_api::backup::BACKUP_MEDIA_TYPE;
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -100,7 +101,8 @@ async fn a_restore_leaves_its_caller_an_admin_until_the_user_changes() {
     let file = backup(&api.0).await;
     api.set(BOB, json!({"token_roles": "admin"})).await;
     let bob = api.bob().await;
-    let request = api.0.request(Method::POST, "/v1/restore").bearer_auth(&bob).body(file);
+    let request = api.0.request(Method::POST, "/v1/restore").bearer_auth(&bob);
+    let request = request.header("content-type", BACKUP_MEDIA_TYPE).body(file);
     assert_eq!(request.send().await.unwrap().status(), 204);
     assert!(api.reads(&bob, "flags").await);
     api.set(BOB, json!({"token_ttl": "2h"})).await;

@@ -53,7 +53,7 @@ async fn setup_allows_a_working_day_and_keeps_an_existing_limit() {
         assert_eq!(hours().await, 10, "before {field}");
         post(&vault, path, json!({field: "24h"})).await;
         assert_eq!(hours().await, expected, "{field}");
-        post(&vault, path, json!({field: if field == "max_lease_ttl" { "system" } else { "0" }})).await;
+        post(&vault, path, json!({field: 0})).await;
     }
     setup("--path day --group dev", 0, "lasts up to 10h");
     assert_eq!(get(&vault, "auth/day/role/people").await["data"]["token_max_ttl"], 0);
