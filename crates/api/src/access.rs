@@ -221,3 +221,22 @@ pub struct ShareInfo {
     pub created_at: String,
     pub expires_at: String,
 }
+
+/// An unopened share, with the secret that it holds.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ListedShare {
+    #[serde(flatten)]
+    pub share: ShareInfo,
+    /// The full path that the secret had when it was shared. Absent for any other value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret: Option<String>,
+}
+
+impl ListedShare {
+    #[must_use]
+    pub fn new(share: ShareInfo, secret: Option<String>) -> ListedShare {
+        ListedShare { share, secret }
+    }
+}

@@ -2,12 +2,15 @@
 //! preview must not consume the share.
 
 use axum::http::StatusCode;
-use hyperion_vault_api::access::ShareInfo;
+use hyperion_vault_api::access::{ListedShare, ShareInfo};
 use hyperion_vault_api::history::{OpenShareRequest, OpenedShare, ShareAnswer, ShareRequest};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::secrets::shares::{NewShare, Shares, invalid_error, parse_code};
+use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::policy::Action;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::Plaintext;
 use hyperion_vault_pipeline::{Call, respond};
@@ -15,10 +18,23 @@ use zeroize::Zeroizing;
 
 use crate::HandlerResult;
 
-pub(crate) async fn create(shares: &Shares, call: &mut Call) -> HandlerResult {
-    let (principal, body) = call.principal_with::<ShareRequest>().await?;
+pub(crate) async fn store(shares: &Shares, mounts: &SecretMounts, call: &mut Call) -> HandlerResult {
+    call.principal()?;
+    let [source] = call.query(["source"])?;
+    let body: ShareRequest = call.json().await?;
+    let principal = call.principal()?;
     let value = Plaintext::from(body.value.expose().as_bytes());
-    let new = NewShare::parse(value, body.expires_in_secs.map(Seconds::new))?;
+    let mut new = NewShare::parse(value, body.expires_in_secs.map(Seconds::new))?;
+    if let Some(source) = source {
+        let (at_source, name) = mounts.locate(&principal, &source)?;
+        let name =
+            at_source.mount.name(&name).map_err(|error| AppError::Invalid(format!("`source` {error}")))?;
+        if !(at_source.mount.is_built_in() && call.reads_without_token()) {
+            at_source.authorize(Action::Read, &name)?;
+        }
+        call.audit.detail("source named by the client");
+        new = new.of_secret(&FullPath::of(at_source.mount.path(), name.as_str()), false);
+    }
     let share = shares.create(&principal, call.used_token().cloned(), new, &mut call.audit).await?;
     let response = ShareAnswer { code: share.code.to_string(), expires_at: rfc3339(share.expires_at) };
     Ok(respond::secret_json(StatusCode::CREATED, response.into_json()))
@@ -27,11 +43,14 @@ pub(crate) async fn create(shares: &Shares, call: &mut Call) -> HandlerResult {
 pub(crate) async fn list(shares: &Shares, call: &mut Call) -> HandlerResult {
     let caller = call.principal()?;
     call.no_query()?;
-    let listed = shares.list(&caller).await?.into_iter().map(|share| ShareInfo {
-        id: share.accessor.to_string(),
-        created_by: share.created_by,
-        created_at: rfc3339(share.created_at),
-        expires_at: rfc3339(share.created_at.plus(share.ttl)),
+    let listed = shares.list(&caller).await?.into_iter().map(|share| {
+        let info = ShareInfo {
+            id: share.accessor.to_string(),
+            created_by: share.created_by,
+            created_at: rfc3339(share.created_at),
+            expires_at: rfc3339(share.created_at.plus(share.ttl)),
+        };
+        ListedShare::new(info, share.secret)
     });
     Ok(respond::json(StatusCode::OK, &listed.collect::<Vec<_>>()))
 }

@@ -14,6 +14,25 @@
     setTimeout(() => { if (announcer.textContent === text) Object.assign(announcer, { textContent: '', className: 'sr' }) }, 4000)
   }
 
+  // A form is submitted once. These listeners come first, so that they can stop the others.
+  const ignore = (event) => { event.preventDefault(); event.stopImmediatePropagation() }
+  // The second half of a double click may land on another button, in a dialog or page that the first half has opened.
+  addEventListener('click', (event) => { if (event.detail > 1 && event.target.closest('button')) ignore(event) }, true)
+  // A button waits for its response. No event reports a download or a cancelled navigation, so the wait has a limit.
+  const RESPONSE_WAIT_MS = 10000
+  const awaited = new WeakMap()
+  const actionOf = ({ submitter }) => `${submitter?.name}=${submitter?.value}`
+  addEventListener('submit', (event) => {
+    const sent = awaited.get(event.target)
+    if (sent?.action === actionOf(event) && event.timeStamp < sent.at + RESPONSE_WAIT_MS) ignore(event)
+  }, true)
+  addEventListener('submit', (event) => {
+    if (event.defaultPrevented || event.target.method !== 'post') return
+    awaited.set(event.target, { action: actionOf(event), at: event.timeStamp })
+  })
+  // Reloading the result of a form then fetches its address, instead of submitting the form again.
+  history.replaceState(history.state, '')
+
   // Copy the value to the clipboard without adding it to the DOM. If that fails, submit the form to display it.
   const displayedValue = (button) => find('.open', button.closest('.value, .pairs > div'))
   const valueToCopy = async (button) => {
@@ -59,8 +78,7 @@
     for (const menu of document.querySelectorAll('details.menu[open]')) if (!menu.contains(event.target)) menu.open = false
     const button = event.target.closest('[data-copy], button[name=copy]')
     if (!button) return
-    event.preventDefault()
-    event.stopImmediatePropagation()
+    ignore(event)
     const value = valueToCopy(button)
     writeToClipboard(value).then(async () => confirm(button, await value), () => copyManually(button))
   }, true)
@@ -194,8 +212,7 @@
   const pending = new WeakSet()
   const approved = new WeakSet()
   const deferSubmit = (event, form, button, submit) => {
-    event.preventDefault()
-    event.stopImmediatePropagation()
+    ignore(event)
     if (pending.has(form)) return
     pending.add(form)
     prepareSubmit(form, button).then((isReady) => { pending.delete(form); if (isReady) submit() })
@@ -270,5 +287,9 @@
     history.replaceState(null, '', location.pathname)
   }
   takeCode()
-  addEventListener('hashchange', takeCode)
+  addEventListener('hashchange', () => {
+    // A link that is opened over the result of its own form changes only the fragment.
+    if (find('.alone') && !find('#code, #token') && location.hash.length > 1) location.reload()
+    else takeCode()
+  })
 }

@@ -28,6 +28,8 @@ pub(crate) enum HandlerError {
     AddressNotAllowed(IpAddr),
     #[error("the host name is not in VAULT_ALLOWED_HOSTS")]
     HostNotAllowed,
+    #[error("the form was already submitted")]
+    Repeated,
 }
 
 /// An error to display in the page that caused it, so that the user keeps their input.
@@ -67,7 +69,12 @@ impl HandlerError {
             HandlerError::Csrf | HandlerError::AddressNotAllowed(_) | HandlerError::HostNotAllowed => {
                 StatusCode::FORBIDDEN
             }
+            HandlerError::Repeated => StatusCode::CONFLICT,
         }
+    }
+
+    pub(crate) fn is_not_found(&self) -> bool {
+        matches!(self, HandlerError::Request(RequestError::App(AppError::NotFound(_))))
     }
 
     pub(crate) fn kind(&self) -> ErrorKind {
@@ -76,6 +83,7 @@ impl HandlerError {
             HandlerError::Csrf => ErrorKind::CsrfRejected,
             HandlerError::AddressNotAllowed(client) => ErrorKind::AddressNotAllowed(*client),
             HandlerError::HostNotAllowed => ErrorKind::HostNotAllowed,
+            HandlerError::Repeated => ErrorKind::Repeated,
         }
     }
 

@@ -47,6 +47,7 @@ use crate::handler::{outage, sign_in};
 use crate::html::RenderMode;
 use crate::notice::{self, Notice};
 use crate::response::{self, render_mode, render_view};
+use crate::submission::{Submissions, with_page_id};
 use crate::view::{ErrorKind, ErrorPage, StandaloneErrorPage};
 use crate::{mount, router, session};
 
@@ -83,7 +84,8 @@ pub struct WebUi {
     pub audit_heads: AuditHeads,
     pub lockouts: Arc<LockoutGuard>,
     pub problems: Arc<Problems>,
-    /// Randomness for generated values and OIDC nonces.
+    pub submissions: Submissions,
+    /// Randomness for generated values, page IDs and OIDC nonces.
     pub entropy: Arc<dyn Entropy>,
     pub node_id: u64,
     /// Whether this process terminates TLS.
@@ -126,8 +128,19 @@ impl WebUi {
         if let Some((path, _)) = mount::split(call.target()) {
             call.select_mount(&self.secret_mounts, &path)?;
         }
+        let turn = self.submissions.wait_for_turn(endpoint, call).await?;
+        if let Some(result) = turn.as_ref().and_then(|turn| turn.repetition(call)) {
+            return result;
+        }
         let response = endpoints::dispatch(self, endpoint, call).await?;
-        crate::handler::admin::notices::before_redirect(self, call, response)
+        // A change is audited before it is made. An invitation goes on with a sign-in, which starts another record.
+        let is_recorded = call.audit.has_record() || endpoint == Endpoint::PageInvitation;
+        let is_change = response.status().is_redirection() || (response.status().is_success() && is_recorded);
+        let response = crate::handler::admin::notices::before_redirect(self, call, response)?;
+        match turn {
+            Some(turn) if is_change => turn.remember(response).await,
+            _ => Ok(response),
+        }
     }
 
     /// Clears the flash cookie so that its message is displayed only once.
@@ -220,13 +233,13 @@ impl Frontend for WebUi {
         endpoint: Endpoint,
         call: &'a mut Call,
     ) -> BoxFuture<'a, Result<Response, RequestError>> {
-        Box::pin(async move {
+        Box::pin(with_page_id(&*self.entropy, async move {
             let result = match self.dispatch(endpoint, call).await {
                 Ok(response) => self.without_notice(call, response),
                 Err(failure) => Err(failure),
             };
             result.or_else(|failure| self.handle_error(&failure, call))
-        })
+        }))
     }
 
     fn unavailable<'a>(

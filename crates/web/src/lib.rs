@@ -7,7 +7,7 @@
 //! Links and forms work without JavaScript. Each view model documents the fields that its forms submit.
 //!
 //! Signing in stores a short-lived token in a cookie. Every action that changes data or reveals a value is a form
-//! submission, which `session.rs` checks for CSRF.
+//! submission, which `session.rs` checks for CSRF, and `submission.rs` for repetition.
 
 pub mod asset;
 mod display;
@@ -28,10 +28,12 @@ mod payload;
 mod response;
 mod router;
 mod session;
+mod submission;
 pub mod view;
 
 pub use frontend::WebUi;
 pub use html::{Html, RenderError, RenderMode, View};
+pub use submission::Submissions;
 
 /// Headers added to every web UI response, on top of the server-wide ones.
 ///

@@ -135,9 +135,23 @@ pub(crate) fn export_file(payload: &SecretPayload) -> Result<(&'static str, Zero
     }
 }
 
-/// Returns the content of a share link: the opaque value, the password, or the map as `.env` or JSON.
+/// Returns the content of a share link: the opaque value, or a JSON object with all keys of a map or login.
 pub(crate) fn share_payload(payload: &SecretPayload) -> Result<Zeroizing<Vec<u8>>, AppError> {
-    select_value(payload, "")
+    let (username, password) = match payload {
+        SecretPayload::Opaque(value) | SecretPayload::Map(value) => return Ok(copy(value)),
+        SecretPayload::UserPass { username, password } => (username, password),
+    };
+    let mut login = Entries::default();
+    for (key, value) in [(USERNAME, username), (PASSWORD, password)] {
+        let text = std::str::from_utf8(value.expose()).map_err(|_| {
+            AppError::Invalid(format!("this login cannot be shared, because its {key} is binary"))
+        })?;
+        login
+            .insert(key, Zeroizing::new(text.to_owned()))
+            .map_err(|error| AppError::Invalid(format!("the {key} {error}")))?;
+    }
+    let written = write(&login, OutputFormat::Json).map_err(|error| AppError::Invalid(error.to_string()))?;
+    Ok(Zeroizing::new(written.text.as_bytes().to_vec()))
 }
 
 /// Formats secrets as a `.env` file. Variables are named after the last path segment, or after the keys of a map. A

@@ -67,8 +67,8 @@ pub use secret::{
     VersionOrigin, VersionState,
 };
 pub use secrets::{
-    Copied, DeletedSecret, Folder, ListScope, RecentlyUsed, Rotation, SecretFilter, SecretRow, Secrets,
-    SecretsCounts, ValueFormat,
+    Copied, DeletedSecret, Folder, ListScope, RecentlyUsed, Restoration, Rotation, SecretFilter, SecretRow,
+    Secrets, SecretsCounts, ValueFormat,
 };
 pub use share::{Receive, Received, Share, ShareLink};
 pub use sign_in::{ClientRedirect, SignIn, SignInProblem, SignInWith};

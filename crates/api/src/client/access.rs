@@ -1,15 +1,19 @@
 //! Client methods for access reviews, people, guided setup, shares and a user's own account.
 
+use hyperion_vault_core::full_path::FullPath;
 use reqwest::Method;
 use serde_json::json;
 
 use super::retry::TimeoutClass;
 use super::{ApiRequest, Client, ClientError, Path, read_json, read_list, write};
 use crate::access::{
-    AccessAnswer, AccessReport, ChangePasswordRequest, OffboardingReport, SetupReport, SetupRequest,
-    ShareInfo, SubjectList, SubjectListing,
+    AccessAnswer, AccessReport, ChangePasswordRequest, ListedShare, OffboardingReport, SetupReport,
+    SetupRequest, ShareInfo, SubjectList, SubjectListing,
 };
+use crate::error::ErrorCode;
+use crate::history::ShareAnswer;
 use crate::offboarding::{CleanUpReport, CleanUpRequest, Offboarding};
+use crate::text::SecretText;
 
 /// A read that scans the state, and so may exceed the usual timeout.
 fn scan(path: Path) -> ApiRequest {
@@ -112,6 +116,32 @@ impl Client {
     /// `GET /v1/shares`.
     pub async fn list_shares(&self) -> Result<Vec<ShareInfo>, ClientError> {
         read_list(self.execute(ApiRequest::read(Path::new("/v1/shares"))).await?).await
+    }
+
+    /// Like [`Client::list_shares`], with the secret that each holds.
+    pub async fn list_shares_with_secrets(&self) -> Result<Vec<ListedShare>, ClientError> {
+        read_list(self.execute(ApiRequest::read(Path::new("/v1/shares"))).await?).await
+    }
+
+    /// `POST /v1/shares?source=`: like [`Client::share`], for a value of the secret `source`. An older server does not
+    /// record the source.
+    pub async fn share_from(
+        &self,
+        source: &str,
+        value: &SecretText,
+        expires_in_secs: Option<u64>,
+    ) -> Result<ShareAnswer, ClientError> {
+        let at = self.locate(source).await?;
+        if at.engine().is_none() {
+            let source = FullPath::of(at.client().mount(), at.name());
+            let path = Path::new("/v1/shares").with(&[("source", source.as_str())]);
+            let call = ApiRequest::once(Method::POST, path).with(write::share(value, expires_in_secs));
+            match self.execute(call).await {
+                Err(error) if error.has_code(ErrorCode::UnknownParameter) => {}
+                result => return read_json(result?).await,
+            }
+        }
+        self.share(value, expires_in_secs).await
     }
 
     /// `DELETE /v1/shares/{id}`.

@@ -1,6 +1,7 @@
 //! `hyperion-vault session` and `share`: lists and revokes what logins and one-time shares have left behind.
 
 use clap::{Args, Subcommand};
+use hyperion_vault_api::access::ListedShare;
 use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::tokens::GivenTokenInfo;
 
@@ -117,19 +118,22 @@ pub(super) fn run_share(args: &ShareArgs) -> anyhow::Result<()> {
     let client = args.remote.client()?;
     block_on(async {
         match &args.command {
-            ShareCommand::List { format } => {
-                output::print(format, &client.list_shares().await.map_err(with_hint)?, |shares| {
-                    let rows = shares.iter().map(|share| {
+            ShareCommand::List { format } => output::print(
+                format,
+                &client.list_shares_with_secrets().await.map_err(with_hint)?,
+                |shares| {
+                    let rows = shares.iter().map(|ListedShare { share, secret, .. }| {
                         [
                             share.id.clone(),
                             share.created_by.clone(),
                             whole_secs(&share.created_at),
                             whole_secs(&share.expires_at),
+                            output::or_dash(secret.as_ref()),
                         ]
                     });
-                    table(["ID", "CREATED BY", "CREATED", "EXPIRES"], rows)
-                })
-            }
+                    table(["ID", "CREATED BY", "CREATED", "EXPIRES", "SECRET"], rows)
+                },
+            ),
             ShareCommand::Revoke { id, confirmation } => {
                 confirmation.require("The share will be revoked.", "revoke")?;
                 client.revoke_share(id).await.map_err(with_hint)?;

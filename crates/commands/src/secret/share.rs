@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use anyhow::{Context, bail};
 use clap::Args;
 use hyperion_vault_api::client::Client;
+use hyperion_vault_api::history::Material;
 use hyperion_vault_api::text::SecretText;
 use zeroize::Zeroizing;
 
@@ -73,7 +74,11 @@ pub(super) async fn share(client: &Client, args: &ShareArgs) -> anyhow::Result<(
             EMPTY_INPUT_HINT,
         )?,
     };
-    let share = client.share(&value, args.expires_in).await.map_err(with_hint)?;
+    let share = match &args.name {
+        Some(name) => client.share_from(name, &value, args.expires_in).await,
+        None => client.share(&value, args.expires_in).await,
+    };
+    let share = share.map_err(with_hint)?;
     if args.format.json {
         return output::print(&args.format, &share, |_| String::new());
     }
@@ -87,7 +92,12 @@ async fn read_value(client: &Client, name: &str, field: Option<&str>) -> anyhow:
     let secret = crate::collection::read_value(client, name).await.map_err(with_hint)?;
     let part = match field {
         Some(field) => find_field(&secret, field)?.with_context(|| format!("{name} has no field {field}"))?,
-        None => primary_value(&secret),
+        None => {
+            if matches!(secret.material, Material::UserPass { .. }) {
+                output::report_error("sharing only the password; --field username shares the username");
+            }
+            primary_value(&secret)
+        }
     };
     let Ok(text) = std::str::from_utf8(&part) else {
         bail!("{name} contains binary data and cannot be shared")

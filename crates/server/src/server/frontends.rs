@@ -340,6 +340,7 @@ impl Components {
             auth_methods: self.auth_methods(),
             fixed_routes: hyperion_vault_compat::route_rule,
             serves_vault_api: settings.access.serves_vault_api,
+            tokenless: self.tokenless_reads(settings),
         };
         AccessReview::new(
             Arc::clone(&self.replica),
@@ -553,6 +554,7 @@ impl Components {
             lockouts,
             problems: Arc::clone(&self.problems),
             entropy: Arc::clone(&self.entropy),
+            submissions: hyperion_vault_web::Submissions::default(),
             node_id: settings.node.id,
             has_tls,
         }

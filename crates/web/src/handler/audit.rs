@@ -248,6 +248,10 @@ pub(super) fn record(record: &Record, exists: impl Fn(&str, &str) -> bool) -> Au
             {
                 AuditResource::Other { name: format!("{mount}/: {name}") }
             }
+            // A share is shown as the secret that it holds, if any.
+            Some(id) if record.action.as_str().starts_with("share.") => {
+                AuditResource::Other { name: batch_summary().unwrap_or_else(|| id.clone()) }
+            }
             Some(name) if is_secret => AuditResource::Secret {
                 exists: exists(&mount, name),
                 name: name.clone(),

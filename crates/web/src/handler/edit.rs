@@ -2,6 +2,7 @@
 
 mod buttons;
 mod caution;
+mod deleted;
 mod draft;
 pub(super) mod import;
 pub(super) mod merge;
@@ -22,7 +23,7 @@ use save::SaveError;
 
 use super::secret::read_secret;
 use super::secret_name;
-use crate::failure::{HandlerError, HandlerResult};
+use crate::failure::{HandlerError, HandlerResult, sentence};
 use crate::frontend::WebUi;
 use crate::mount;
 use crate::notice::NoticeKind;
@@ -90,8 +91,14 @@ pub(crate) async fn update(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let name = secret_name(call)?;
     let form = user.form(call).await?;
-    let described = editable(ui, &user, &name)?;
-    let edited = draft::existing(&form, &described, may_open(&user, &described, call));
+    if form.button("restore").is_some() {
+        deleted::restore(ui, &user, &name, &form, call).await?;
+    }
+    let described = match editable(ui, &user, &name) {
+        Err(failure) if failure.is_not_found() => return deleted::show(ui, &user, &name, &form, call).await,
+        found => found?,
+    };
+    let edited = draft::existing(&form, &name, Some(&described), may_open(&user, &described, call));
     let mut edit = draft::from_form(user.frame(call), &form, Some(edited));
     edit.format = editor_format(described.secret.format);
     edit.may = permissions(&user, &name, call);
@@ -121,6 +128,9 @@ pub(crate) async fn update(ui: &WebUi, call: &mut Call) -> HandlerResult {
         Ok(false) => {
             audit_unsaved(is_compared, 303, call);
             response::redirect(&response::secret_url(call.mount().path(), name.as_str()))
+        }
+        Err(SaveError::Failed(failure)) if failure.is_not_found() && ui.secrets.state(&name)?.is_none() => {
+            deleted::show(ui, &user, &name, &form, call).await
         }
         Err(error) => render_errors(edit, error, call),
     }
@@ -165,6 +175,9 @@ fn render_errors(mut edit: Edit, error: SaveError, call: &Call) -> HandlerResult
     buttons::count(&mut edit);
     let (status, problem) = match error {
         SaveError::Rejected(problem) => (StatusCode::BAD_REQUEST, problem),
+        SaveError::Failed(failure) if failure.is_not_found() => {
+            (failure.status(), Some(sentence(&failure.to_string())))
+        }
         SaveError::Failed(failure) => {
             failure.into_problem().map(|problem| (problem.status, Some(problem.message)))?
         }

@@ -1,5 +1,7 @@
 //! Handlers to view, create, edit and delete a role.
 
+mod paths;
+
 use axum::http::StatusCode;
 use hyperion_vault_app::access::roles::{NewRole, revision_of};
 use hyperion_vault_app::error::AppError;
@@ -25,6 +27,9 @@ use crate::view::{Field, Grants, Holders, Role, Rule};
 
 const ROLES: &str = "/ui/access?show=permissions";
 const HOLDERS_MAX: usize = 50;
+const DELETED: &str =
+    "Not saved: someone deleted this role while you were editing. You can create it again with your rules.";
+const NO_PATH: &str = "Enter a path, such as team/* for everything in the folder team.";
 
 pub(crate) async fn new(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
@@ -35,14 +40,19 @@ pub(crate) async fn new(ui: &WebUi, call: &mut Call) -> HandlerResult {
 pub(crate) async fn create(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
+    create_from(ui, &user, &form, call).await
+}
+
+async fn create_from(ui: &WebUi, user: &User, form: &Form, call: &mut Call) -> HandlerResult {
     user.admin()?;
-    let mut role = from_form(&user, &form, call);
-    if handle_button(&mut role, &form) {
+    let mut role = from_form(user, form, call);
+    if handle_button(&mut role, form) {
         call.audit.set_action(AuditAction::RoleList, 200);
         return render_view(StatusCode::OK, &role, render_mode(&call.headers));
     }
+    call.audit.set_action(AuditAction::RoleCreate, 303);
     call.audit.set_name(form.text("name"));
-    let created = match (new_role(&mut role), user.admin()) {
+    let created = match (new_role(ui, user, &mut role)?, user.admin()) {
         (Some(new), Ok(permit)) => {
             ui.owners.projects.create_role(&ui.roles, permit, new, &mut call.audit).await
         }
@@ -65,8 +75,19 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
 pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
-    let existing = existing(ui, &user, call).await?;
     let name = parse_name(call)?;
+    // Only the form of a new role has a name. It replaces that of a role that was deleted during an edit.
+    if form.button("name").is_some() {
+        return create_from(ui, &user, &form, call).await;
+    }
+    let existing = match existing(ui, &user, call).await {
+        Err(failure) if failure.is_not_found() && form.button("delete").is_none() => {
+            let problem = Some(DELETED.to_owned());
+            let role = Role { name: Field::new(name.as_str()), problem, ..from_form(&user, &form, call) };
+            return render_view(failure.status(), &role, render_mode(&call.headers));
+        }
+        found => found?,
+    };
     if form.button("delete").is_some() {
         call.audit.set_action(AuditAction::RoleDelete, 303);
         let remaining = kept::before_deletion(ui, &user, SubjectKind::Role, name.as_str()).await;
@@ -84,7 +105,7 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
         return render_view(StatusCode::OK, &role, render_mode(&call.headers));
     }
     let stored_rules = ui.roles.read(user.admin()?, &name, &mut call.audit)?.rules;
-    let Some(rules) = rules(&mut role.grants, &stored_rules) else {
+    let Some(rules) = checked_rules(ui, &user, &mut role.grants, &stored_rules)? else {
         return render_view(StatusCode::BAD_REQUEST, &role, render_mode(&call.headers));
     };
     match ui.roles.edit_rules(user.admin()?, name.clone(), (rules, &role.revision), &mut call.audit).await {
@@ -222,15 +243,36 @@ fn handle_button(role: &mut Role, form: &Form) -> bool {
 }
 
 /// Validates the form. On failure, attaches errors to the fields and returns `None`.
-fn new_role(role: &mut Role) -> Option<NewRole> {
+fn new_role(ui: &WebUi, user: &User, role: &mut Role) -> Result<Option<NewRole>, AppError> {
     let name = RoleName::parse(&role.name.value);
     role.name.error = name.as_ref().err().map(|error| sentence(&format!("name {error}")));
     let description = Description::parse(&role.description.value);
     role.description.error = description.as_ref().err().map(|error| sentence(&error.to_string()));
-    let rules = rules(&mut role.grants, &[])?;
-    let description = description.ok()?;
+    let rules = checked_rules(ui, user, &mut role.grants, &[])?;
+    if rules.as_ref().is_some_and(Vec::is_empty) {
+        role.grants = Grants::Rules(vec![Rule { path: Field::with_error("", NO_PATH), ..blank_rule() }]);
+        return Ok(None);
+    }
+    let (Ok(name), Ok(description), Some(rules)) = (name, description, rules) else { return Ok(None) };
     let description = Some(description).filter(|text| !text.as_str().is_empty());
-    Some(NewRole { name: name.ok()?, description, is_admin: false, rules })
+    Ok(Some(NewRole { name, description, is_admin: false, rules }))
+}
+
+/// Like [`rules`], and also refuses a new path that is probably a mistake.
+fn checked_rules(
+    ui: &WebUi,
+    user: &User,
+    grants: &mut Grants,
+    stored: &[policy::Rule],
+) -> Result<Option<Vec<policy::Rule>>, AppError> {
+    let Some(parsed) = rules(grants, stored) else { return Ok(None) };
+    let Grants::Rules(entered) = grants else { return Ok(Some(parsed)) };
+    for (entered, rule) in entered.iter_mut().zip(&parsed) {
+        if stored.iter().all(|stored| stored.path != rule.path) {
+            entered.path.error = paths::likely_mistake(ui, &user.principal, &rule.path)?;
+        }
+    }
+    Ok(entered.iter().all(|rule| rule.path.error.is_none()).then_some(parsed))
 }
 
 /// Parses the rules, dropping those with an empty path. Returns `None` if any is invalid.
@@ -241,6 +283,9 @@ fn rules(grants: &mut Grants, stored: &[policy::Rule]) -> Option<Vec<policy::Rul
     for rule in rules.iter_mut() {
         match (Action::parse(&rule.action), parse_path(rule, stored)) {
             (Some(action), Ok(path)) => parsed.push(policy::Rule { action, path }),
+            (_, Err(_)) if rule.path.value.ends_with('/') => {
+                rule.path.error = Some(paths::for_folder(&rule.path.value));
+            }
             (_, Err(error)) => rule.path.error = Some(sentence(&format!("path {error}"))),
             (None, Ok(_)) => rule.path.error = Some("Select an action.".to_owned()),
         }

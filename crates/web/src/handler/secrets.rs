@@ -33,7 +33,8 @@ use crate::payload::{self, Open};
 use crate::response::{self, render_mode, render_view};
 use crate::session::User;
 use crate::view::{
-    Copied, DeletedSecret, Lazy, ListScope, RecentlyUsed, SecretFilter, SecretRow, Secrets, SecretsCounts,
+    Copied, DeletedSecret, Lazy, ListScope, RecentlyUsed, Restoration, SecretFilter, SecretRow, Secrets,
+    SecretsCounts,
 };
 
 /// Maximum number of audit records searched for the "Recently used" list.
@@ -354,12 +355,19 @@ fn page<T>(list: Vec<T>, rows: Range<usize>) -> impl Iterator<Item = T> {
 fn deleted_row(ui: &WebUi, user: &User, secret: &Secret) -> Option<DeletedSecret> {
     let hidden = secret.hidden.as_ref()?;
     let name = secret.name.visible();
+    let restoration = if ui.may_restore(user, secret) {
+        Restoration::Possible
+    } else if user.may(Operation::Restore, &name) {
+        Restoration::NameInUse
+    } else {
+        Restoration::NotAllowed
+    };
     Some(DeletedSecret {
         id: hex::encode(secret.id.as_bytes()),
         deleted_at: hidden.since,
         deleted_by: hidden.by.as_ref().map(ToString::to_string).unwrap_or_default(),
         purge_at: hidden.until,
-        may_undelete: ui.may_restore(user, secret),
+        restoration,
         name: name.to_string(),
     })
 }

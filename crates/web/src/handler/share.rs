@@ -2,98 +2,130 @@
 
 use axum::http::StatusCode;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::secrets::shares::{NewShare, parse_code};
+use hyperion_vault_app::secrets::shares::{FoundOneTime, NewShare, parse_code};
 use hyperion_vault_audit::Action as AuditAction;
+use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::time::Seconds;
-use hyperion_vault_crypto::Plaintext as Bytes;
-use hyperion_vault_pipeline::{Call, RequestError};
+use hyperion_vault_crypto::{Plaintext as Bytes, SecretPayload};
+use hyperion_vault_pipeline::Call;
 use zeroize::Zeroizing;
 
 use super::secret::read_secret;
-use crate::failure::{HandlerError, HandlerResult, Problem, sentence};
+use crate::failure::{HandlerError, HandlerResult, Problem};
 use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::html::RenderMode;
 use crate::origin;
-use crate::payload::share_payload;
+use crate::payload::{Open, content, share_payload};
 use crate::response::{render_mode, render_view};
 use crate::session::User;
 use crate::view::{Content, DisplayValue, Field, Plaintext, Receive, Received, Share, ShareLink};
 
 const DEFAULT_LIFETIME: Seconds = Seconds::new(86_400);
+const BOTH: &str =
+    "A link holds either a text or a stored secret. To share the secret, clear this text first.";
 
 pub(crate) async fn show_form(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let [secret] = call.query(["secret"])?;
-    show(&user, Field::new(secret.unwrap_or_default()), None, DEFAULT_LIFETIME, None, call)
+    let page = blank(&user, &secret.unwrap_or_default(), call);
+    render_view(StatusCode::OK, &page, render_mode(&call.headers))
 }
 
 pub(crate) async fn create(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
-    let secret = form.text("secret").trim();
-    let lifetime = form.seconds("life");
-    match share(ui, &user, &form, call).await {
-        Ok(link) => show(&user, Field::new(secret), None, lifetime, Some(link), call),
-        Err(failure) => {
-            let Problem { status, message } = match failure {
-                HandlerError::Request(RequestError::App(AppError::NotFound(_))) => {
-                    Problem::invalid("Secret not found.")
-                }
-                other => other.into_problem()?,
-            };
-            let input = Zeroizing::new(form.text("text").as_bytes().to_vec());
-            let secret = Field::with_error(secret, message);
-            let mut response = show(&user, secret, Some(Plaintext::new(input)), lifetime, None, call)?;
-            *response.status_mut() = status;
-            Ok(response)
-        }
-    }
-}
-
-async fn share(ui: &WebUi, user: &User, form: &Form, call: &mut Call) -> Result<ShareLink, HandlerError> {
-    let value = match form.text("secret").trim() {
-        "" => Bytes::from(form.text("text").as_bytes()),
-        name => {
-            // Audit the read separately from the creation of the share.
-            let name = call
-                .mount()
-                .name(name)
-                .map_err(|error| AppError::Invalid(sentence(&format!("name {error}"))))?;
-            call.audit.set_name(name.as_str());
-            call.audit.set_action(AuditAction::SecretRead, 200);
-            let opened = read_secret(ui, user, &name, None, call).await?;
-            call.audit.record_before_change().await.map_err(AppError::from)?;
-            Bytes::from(share_payload(&opened.payload)?.as_slice())
-        }
+    let text = form.text("text");
+    let mut page = Share { lifetime: form.seconds("life"), ..blank(&user, form.text("secret").trim(), call) };
+    page.is_text = form.button("what").map_or(page.is_text, |what| what == "text");
+    let created = if page.is_text {
+        share_text(ui, &user, &page, text, call).await
+    } else if text.is_empty() {
+        share_secret(ui, &user, &page, call).await
+    } else {
+        page.is_text = true;
+        Err(AppError::Invalid(BOTH.to_owned()).into())
     };
-    if value.is_empty() {
-        return Err(AppError::Invalid(
-            "nothing to share: enter text or the name of a non-empty secret".to_owned(),
-        )
-        .into());
-    }
-    call.audit.set_action(AuditAction::ShareCreate, 200);
-    let new = NewShare::parse(value, Some(form.seconds("life")))?;
-    let share = ui.shares.create(&user.principal, call.used_token().cloned(), new, &mut call.audit).await?;
-    let scheme = if ui.is_secure(call) { "https" } else { "http" };
-    let address = Zeroizing::new(format!("{scheme}://{}/ui/once#{}", call.host(), share.code.as_str()));
-    let address = Plaintext::new(Zeroizing::new(address.as_bytes().to_vec()));
-    Ok(ShareLink { address, expires_at: share.expires_at })
+    let Problem { status, message } = match created {
+        Ok(link) => {
+            return render_view(
+                StatusCode::OK,
+                &Share { link: Some(link), ..page },
+                render_mode(&call.headers),
+            );
+        }
+        Err(failure) if failure.is_not_found() => Problem::invalid("Secret not found."),
+        Err(failure) => failure.into_problem()?,
+    };
+    let error = if page.is_text { &mut page.text_error } else { &mut page.secret.error };
+    *error = Some(message);
+    page.text = Some(Plaintext::from(text.to_owned()));
+    render_view(status, &page, render_mode(&call.headers))
 }
 
-fn show(
+fn blank(user: &User, secret: &str, call: &Call) -> Share {
+    Share {
+        frame: user.frame(call),
+        vault: call.host().to_owned(),
+        is_text: secret.is_empty(),
+        secret: Field::new(secret),
+        text: None,
+        text_error: None,
+        lifetime: DEFAULT_LIFETIME,
+        link: None,
+    }
+}
+
+async fn share_text(
+    ui: &WebUi,
     user: &User,
-    secret: Field,
-    text: Option<Plaintext>,
-    lifetime: Seconds,
-    link: Option<ShareLink>,
-    call: &Call,
-) -> HandlerResult {
-    let status = if secret.error.is_some() { StatusCode::BAD_REQUEST } else { StatusCode::OK };
-    let vault = call.host().to_owned();
-    let share = Share { frame: user.frame(call), vault, secret, text, lifetime, link };
-    render_view(status, &share, render_mode(&call.headers))
+    page: &Share,
+    text: &str,
+    call: &mut Call,
+) -> Result<ShareLink, HandlerError> {
+    if text.is_empty() {
+        return Err(AppError::Invalid("enter the text to share".to_owned()).into());
+    }
+    let new = NewShare::parse(Bytes::from(text.as_bytes()), Some(page.lifetime))?;
+    store(ui, user, new, "the text that you typed, and no stored secret".to_owned(), call).await
+}
+
+async fn share_secret(
+    ui: &WebUi,
+    user: &User,
+    page: &Share,
+    call: &mut Call,
+) -> Result<ShareLink, HandlerError> {
+    let name =
+        call.mount().name(&page.secret.value).map_err(|error| AppError::Invalid(format!("name {error}")))?;
+    // Audit the read separately from the creation of the share.
+    call.audit.set_name(name.as_str());
+    call.audit.set_action(AuditAction::SecretRead, 200);
+    let opened = read_secret(ui, user, &name, None, call).await?;
+    call.audit.record_before_change().await.map_err(AppError::from)?;
+    call.audit.set_action(AuditAction::ShareCreate, 200);
+    let parts = match &opened.payload {
+        SecretPayload::Opaque(_) => "the value",
+        SecretPayload::UserPass { .. } => "the username and password",
+        SecretPayload::Map(_) => "all keys and values",
+    };
+    let value = Bytes::from(share_payload(&opened.payload)?.as_slice());
+    let has_keys = !matches!(opened.payload, SecretPayload::Opaque(_));
+    let path = FullPath::of(call.mount().path(), name.as_str());
+    let new = NewShare::parse(value, Some(page.lifetime))?.of_secret(&path, has_keys);
+    store(ui, user, new, format!("{parts} of {name}"), call).await
+}
+
+async fn store(
+    ui: &WebUi,
+    user: &User,
+    new: NewShare,
+    holds: String,
+    call: &mut Call,
+) -> Result<ShareLink, HandlerError> {
+    let share = ui.shares.create(&user.principal, call.used_token().cloned(), new, &mut call.audit).await?;
+    let address = Plaintext::from([&ui.own_url(call), "/ui/once#", share.code.as_str()].concat());
+    Ok(ShareLink { address, holds, expires_at: share.expires_at })
 }
 
 pub(crate) async fn receive(_: &WebUi, call: &mut Call) -> HandlerResult {
@@ -117,6 +149,7 @@ pub(crate) async fn open(ui: &WebUi, call: &mut Call) -> HandlerResult {
     };
     let found = ui.shares.find(&code).await?;
     call.record_guess(found.is_some())?;
+    let has_keys = found.as_ref().is_some_and(FoundOneTime::has_keys);
     let opened = match found {
         Some(found) => {
             call.identify();
@@ -126,12 +159,14 @@ pub(crate) async fn open(ui: &WebUi, call: &mut Call) -> HandlerResult {
     };
     match opened {
         Ok(value) => {
-            let value = Plaintext::new(Zeroizing::new(value.expose().to_vec()));
-            render_view(
-                StatusCode::OK,
-                &Received { content: Content::One(DisplayValue::Open(value)) },
-                RenderMode::Page,
-            )
+            let whole =
+                Content::One(DisplayValue::Open(Plaintext::new(Zeroizing::new(value.expose().to_vec()))));
+            let page = if has_keys {
+                Received { content: content(&SecretPayload::Map(value), Open::All), json: Some(whole) }
+            } else {
+                Received { content: whole, json: None }
+            };
+            render_view(StatusCode::OK, &page, RenderMode::Page)
         }
         Err(AppError::NotFound(_)) => {
             let reason = "This link is invalid, has expired or was already used. If you did not open it, \

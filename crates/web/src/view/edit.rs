@@ -19,13 +19,14 @@ use crate::{display, filters};
 /// - `seen` (the version being edited), one `had` for each key in that version, and a `was_…` field for each setting;
 /// - `name`, `format`, `description`, `interval`, `versions_max`, `expires`, `grace`, `env` and `env_format`;
 /// - `length`, `alphabet`, `generate_for` and `generated` for the generator;
-/// - `value`, `username` and `password`, and one `pair_key`, `pair_value` and `pair_type` per pair.
+/// - `value`, `username` and `password`, and one `pair_key`, `pair_value` and `pair_type` per pair;
+/// - `replaces`, as `<index>:<key>`, for each [`Pair::replaces`].
 ///
 /// Each value has a companion `…_kept` field, which is non-empty for [`Entry::Unchanged`].
 ///
-/// The `save` button stores the secret. The others render the form again: `change=<label>`, `open=<label>`, `add`,
-/// `remove=<index>`, `preview`, `take`, `generate`, `use` and `leave`. A label is `value`, `username`, `password` or the
-/// zero-based index of a pair.
+/// The `save` button stores the secret, and `restore` undeletes it first. The others render the form again:
+/// `change=<label>`, `open=<label>`, `keep=<label>`, `add`, `remove=<index>`, `preview`, `take`, `generate`, `use` and
+/// `leave`. A label is `value`, `username`, `password` or the zero-based index of a pair.
 #[derive(Template)]
 #[template(path = "edit.html")]
 pub struct Edit {
@@ -35,6 +36,8 @@ pub struct Edit {
     pub may: EditPermissions,
     /// Form-level error message.
     pub problem: Option<String>,
+    /// Whether the secret was deleted during the edit, and the user may restore it.
+    pub offers_restore: bool,
     /// The cautions that the form has shown, which the next save confirms.
     pub cautioned: String,
     pub name: Field,
@@ -146,9 +149,16 @@ pub struct Pair {
     pub value: Entry,
     /// Whether the value is JSON text instead of a string.
     pub is_json: bool,
+    /// The stored key whose value the input replaces. Cancelling returns to it.
+    pub replaces: Option<String>,
 }
 
 impl Pair {
+    #[must_use]
+    pub fn new(key: Field, value: Entry, is_json: bool) -> Pair {
+        Pair { key, value, is_json, replaces: None }
+    }
+
     fn is_input(&self) -> bool {
         matches!(self.value, Entry::Input { .. })
     }
@@ -249,6 +259,10 @@ impl Edit {
                 std::iter::once(("new".to_owned(), "a new key-value pair")).chain(pairs).collect()
             }
         }
+    }
+
+    fn format_code(&self) -> &'static str {
+        Format::ALL.iter().find(|(format, ..)| *format == self.format).map_or("", |(_, code, _)| code)
     }
 
     fn has_format(&self, format: &Format) -> bool {

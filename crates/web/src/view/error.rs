@@ -54,6 +54,8 @@ pub enum ErrorKind {
     Changed,
     /// The request failed the origin or CSRF token check.
     CsrfRejected,
+    /// The same form of the same page has already made its change.
+    Repeated,
     /// A validation error that cannot be displayed in a form.
     Invalid {
         reason: String,
@@ -74,6 +76,7 @@ impl ErrorKind {
             ErrorKind::HostNotAllowed => "Host name not allowed",
             ErrorKind::Changed => "Version conflict",
             ErrorKind::CsrfRejected => "The form could not be verified",
+            ErrorKind::Repeated => "Already done",
             ErrorKind::Invalid { .. } => "Invalid request",
             ErrorKind::Unavailable { .. } => "Service unavailable",
             ErrorKind::Internal => "Internal server error",
@@ -95,6 +98,9 @@ impl ErrorKind {
             }
             ErrorKind::Changed => "No changes were made. Review the current version and try again.",
             ErrorKind::CsrfRejected => "No changes were made. Reload the page and try again.",
+            ErrorKind::Repeated => {
+                "This form was already submitted, so nothing more was changed. Its result cannot be shown again."
+            }
             ErrorKind::NotAllowed { reason }
             | ErrorKind::Invalid { reason }
             | ErrorKind::Unavailable { reason } => reason,

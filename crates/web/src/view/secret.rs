@@ -284,12 +284,34 @@ impl Secret {
         self.changed_keys.get(&version.number)
     }
 
-    fn retention_note(&self) -> Option<String> {
-        Some(format!(
-            "Up to {PAST_VERSIONS_MAX} past versions are kept for {}, and the latest {} for longer.",
-            display::span(self.retention_period?),
-            self.past_versions_max
-        ))
+    /// A write enforces the limit, so more versions can be stored after it was lowered.
+    fn retention_note(&self) -> String {
+        let max = self.past_versions_max;
+        if let Some(period) = self.retention_period {
+            let period = display::span(period);
+            return format!(
+                "Up to {PAST_VERSIONS_MAX} past versions are kept for {period}, and the latest {max} for longer."
+            );
+        }
+        let is_past =
+            |version: &&Version| matches!(version.state, VersionState::Past | VersionState::Deleted);
+        let stored = self.versions.iter().skip(1).filter(is_past).count() as u64;
+        if stored > max {
+            let stored = display::pluralize(stored, "past version");
+            let counted = match self.rotation {
+                Rotation::Manual => "",
+                _ if self.has_target => "",
+                _ => " Values that someone entered are counted apart from those that rotation generated.",
+            };
+            return format!(
+                "The vault still has {stored}. The next write permanently deletes those over the limit of {max}.{counted}"
+            );
+        }
+        match max {
+            0 => "Past versions aren’t kept.".to_owned(),
+            1 => "1 past version is kept. A write permanently deletes older ones.".to_owned(),
+            _ => format!("{max} past versions are kept. A write permanently deletes older ones."),
+        }
     }
 
     fn has_aside(&self) -> bool {

@@ -144,7 +144,16 @@ pub struct DeletedSecret {
     pub deleted_at: Timestamp,
     pub deleted_by: String,
     pub purge_at: Timestamp,
-    pub may_undelete: bool,
+    pub restoration: Restoration,
+}
+
+/// Whether the user can restore a deleted secret.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Restoration {
+    Possible,
+    /// Another secret has its name.
+    NameInUse,
+    NotAllowed,
 }
 
 /// A value displayed for manual copying when JavaScript is unavailable.

@@ -13,16 +13,20 @@ use crate::html::{self, Html, RenderError, RenderMode, View};
 
 /// `GET /ui/share?secret=`.
 ///
-/// Posts `secret` or `text`, and `life` in seconds, to the same URL. The response displays the link.
+/// Posts `secret` and `text`, the name of one of them as `what`, and `life` in seconds, to the same URL. The response
+/// displays the link.
 #[derive(Template)]
 #[template(path = "share.html")]
 pub struct Share {
     pub frame: Frame,
     /// The server's host name.
     pub vault: String,
+    /// Whether the text is chosen instead of the secret.
+    pub is_text: bool,
     pub secret: Field,
     /// The submitted text, preserved after a validation error.
     pub text: Option<Plaintext>,
+    pub text_error: Option<String>,
     pub lifetime: Seconds,
     pub link: Option<ShareLink>,
 }
@@ -31,6 +35,8 @@ pub struct Share {
 pub struct ShareLink {
     /// `https://<host>/ui/once#<code>`. Browsers do not send the fragment, so the code stays out of access logs.
     pub address: Plaintext,
+    /// What the recipient gets, such as `the username and password of shop/db`.
+    pub holds: String,
     pub expires_at: Timestamp,
 }
 
@@ -49,6 +55,8 @@ pub struct Receive {
 #[template(path = "received.html")]
 pub struct Received {
     pub content: Content,
+    /// All keys of a map or login as one JSON object.
+    pub json: Option<Content>,
 }
 
 impl Share {

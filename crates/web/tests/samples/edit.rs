@@ -64,6 +64,7 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
 
 fn new(text: Text) -> Edit {
     Edit {
+        offers_restore: false,
         cautioned: String::new(),
         frame: frame(text),
         edited: None,
@@ -74,7 +75,7 @@ fn new(text: Text) -> Edit {
         value: Entry::blank(),
         username: Entry::blank(),
         password: Entry::blank(),
-        pairs: vec![Pair { key: Field::default(), value: Entry::blank(), is_json: false }],
+        pairs: vec![Pair::new(Field::default(), Entry::blank(), false)],
         env: None,
         env_format: None,
         env_error: None,
@@ -98,11 +99,13 @@ fn new(text: Text) -> Edit {
 
 fn edit(text: Text) -> Edit {
     let kept = |key: &str| Pair {
+        replaces: None,
         key: Field::new(text(key)),
         value: Entry::Unchanged { reference: text(key) },
         is_json: false,
     };
     let typed = |key: &str, value: &str| Pair {
+        replaces: None,
         key: Field::new(text(key)),
         value: Entry::Input { text: plain(text, value), error: None },
         is_json: true,
@@ -133,7 +136,7 @@ fn edit(text: Text) -> Edit {
             typed("DATABASE_POOL_SIZE", "24"),
             kept(LONG_KEY),
             kept("SENTRY_DSN"),
-            Pair { key: twice, value: Entry::blank(), is_json: false },
+            Pair { replaces: Some(text("STORED")), ..Pair::new(twice, Entry::blank(), false) },
         ],
         env: Some(plain(text, ENV)),
         env_error: Some(text("Line 5: expected = after the key. Nothing was imported.")),

@@ -1,7 +1,7 @@
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_web::view::{
     Branch, Content, Copied, DeletedSecret, DisplayValue, Field, Folder, FolderChange, Lazy, ListScope,
-    RecentlyUsed, Rotation, SecretFilter, SecretRow, Secrets, SecretsCounts, ValueFormat,
+    RecentlyUsed, Restoration, Rotation, SecretFilter, SecretRow, Secrets, SecretsCounts, ValueFormat,
 };
 
 use super::{
@@ -114,7 +114,7 @@ fn deleted(text: Text) -> Secrets {
         deleted_at: ago(days * DAY),
         deleted_by: text("orders-release"),
         purge_at: ahead((30 - days) * DAY),
-        may_undelete: true,
+        restoration: if days % 2 == 0 { Restoration::NameInUse } else { Restoration::Possible },
     };
     let mut folder = folder(text, text("orders-api/prod"), Vec::new());
     folder.deleted =

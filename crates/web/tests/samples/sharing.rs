@@ -21,10 +21,21 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
             Share {
                 secret: Field::with_error(text("shared/smtp-rely"), text("Secret not found.")),
                 text: Some(plain(text, "typed")),
+                text_error: Some(text("Enter the text to share.")),
                 ..share(text, None)
             },
         ),
-        sample("09-shared", share(text, Some(ShareLink { address, expires_at: ahead(DAY) }))),
+        sample(
+            "09-shared",
+            share(
+                text,
+                Some(ShareLink {
+                    address,
+                    holds: text("the value of shared/smtp-relay"),
+                    expires_at: ahead(DAY),
+                }),
+            ),
+        ),
         sample(
             "09-invitation",
             Invitation { vault: text("vault.internal"), error: Some(text("This link is incomplete.")) },
@@ -42,10 +53,16 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
             "09-receive-refused",
             receive(Some(text("Invalid code. Copy the part of the link after the #."))),
         ),
-        sample("09-received", Received { content: login }),
+        sample(
+            "09-received",
+            Received { content: login, json: Some(Content::One(DisplayValue::Open(plain(text, "{}")))) },
+        ),
         sample(
             "09-received-one",
-            Received { content: Content::One(DisplayValue::Open(plain(text, "typed text\nof two lines"))) },
+            Received {
+                content: Content::One(DisplayValue::Open(plain(text, "typed text\nof two lines"))),
+                json: None,
+            },
         ),
     ]
 }
@@ -55,7 +72,9 @@ fn share(text: Text, link: Option<ShareLink>) -> Share {
         frame: frame(text),
         vault: text("vault.internal"),
         secret: Field::new(text("shared/smtp-relay")),
+        is_text: false,
         text: None,
+        text_error: None,
         lifetime: Seconds::new(DAY),
         link,
     }

@@ -27,6 +27,7 @@ const LAUNCH: &str = "exec timeout 600 chromium-headless-shell --enable-bfcache 
 pub(super) const INSECURE_HOST: &str = "vault.test";
 /// Long enough for a page to load on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(20);
+const ROUND_TRIP: Duration = Duration::from_millis(200);
 /// Whether the page's scripts have run, and htmx has attached its handlers to the content that it last swapped in.
 const IS_READY: &str = "document.readyState === 'complete' && !document.querySelector('.htmx-added')";
 
@@ -156,12 +157,47 @@ impl Browser {
     /// Clicks the first visible control labelled `name`, falling back to a prefix match. Waits for the page to load,
     /// because a button does nothing until its dialog has been parsed.
     pub(super) fn click(&mut self, name: &str) {
+        self.with_control("a, button, summary, label", name, "it.click()");
+    }
+
+    /// Clicks a submit button twice. The second click comes after the first has reached the server, but before its response
+    /// has crossed a [slow network](Browser::delay_network).
+    pub(super) fn double_click(&mut self, name: &str) {
+        let measure = "it.scrollIntoView({block: 'center'}), window.box = it.getBoundingClientRect()";
+        self.with_control("form button:not([type=button])", name, measure);
+        let [x, y] = ["box.x + box.width / 2", "box.y + box.height / 2"].map(|center| self.eval(center));
+        for count in [1, 2] {
+            for kind in ["mousePressed", "mouseReleased"] {
+                let event = json!({"type": kind, "x": x, "y": y, "button": "left", "clickCount": count});
+                self.call("Input.dispatchMouseEvent", event);
+            }
+            #[expect(clippy::disallowed_methods, reason = "the time between two clicks")]
+            std::thread::sleep(ROUND_TRIP / 4);
+        }
+    }
+
+    pub(super) fn delay_network(&mut self) {
+        self.call("Network.enable", json!({}));
+        let conditions = json!({"offline": false, "latency": ROUND_TRIP.as_millis(),
+            "downloadThroughput": -1, "uploadThroughput": -1});
+        self.call("Network.emulateNetworkConditions", conditions);
+    }
+
+    /// Reloads the page, and agrees to submit its form again if it has one.
+    pub(super) fn reload(&mut self) {
+        self.wait_for(&format!("{IS_READY} && (window.isOld = true)"));
+        self.call("Page.reload", json!({}));
+        self.wait_for(&format!("{IS_READY} && !window.isOld"));
+    }
+
+    /// Evaluates `expression`, in which `it` is the first visible match of `selector` that is labelled `name`.
+    fn with_control(&mut self, selector: &str, name: &str, expression: &str) {
         let found = format!(
-            "(() => {{ const name = {}; const all = [...document.querySelectorAll('a, button, summary, label')]; \
+            "(() => {{ const name = {}; const all = [...document.querySelectorAll('{selector}')]; \
              const of = (it) => (it.getAttribute('aria-label') ?? it.innerText).replace(/\\s+/g, ' ').trim(); \
              const it = all.find((it) => of(it) === name && it.checkVisibility()) \
              ?? all.find((it) => of(it).startsWith(name) && it.checkVisibility()); \
-             it?.click(); return !!it }})()",
+             if (it) {expression}; return !!it }})()",
             json!(name)
         );
         self.wait_for(&format!("{IS_READY} && {found}"));

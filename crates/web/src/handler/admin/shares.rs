@@ -19,14 +19,18 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
         let id = share.accessor.to_string();
         let expires = format!("expires {}", page.frame.until(&share.created_at.plus(share.ttl)));
         let question = format!("Revoke the link of {}?", share.created_by);
-        let consequence = format!("It was created {created}.");
+        let consequence = match &share.secret {
+            Some(secret) => format!("It was created {created}, and holds {secret}."),
+            None => format!("It was created {created}."),
+        };
+        let secret = share.secret.unwrap_or_else(|| "–".to_owned());
         let action =
             Some(Confirmed { label: "Revoke", name: "revoke", value: id.clone(), question, consequence });
-        Row { action, ..Row::new(Link::plain(share.created_by), [created, expires, id]) }
+        Row { action, ..Row::new(Link::plain(share.created_by), [secret, created, expires, id]) }
     });
     let table = Table {
         title: if user.is_admin() { "All links" } else { "Your links" },
-        columns: &["Created by", "Created", "Expiry", "ID", "Revoke"],
+        columns: &["Created by", "Secret", "Created", "Expiry", "ID", "Revoke"],
         rows: rows.collect(),
         empty: "No link is waiting to be opened.",
         links: Vec::new(),

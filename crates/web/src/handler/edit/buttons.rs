@@ -18,6 +18,8 @@ use crate::view::{Alphabet, Edit, Entry, Field, Generated, Pair, Plaintext};
 pub(super) fn handle_button(edit: &mut Edit, form: &Form, entropy: &dyn Entropy) -> bool {
     if let Some(label) = form.button("change") {
         set_entry(edit, label, Entry::blank());
+    } else if let Some(label) = form.button("keep") {
+        keep(edit, label);
     } else if form.button("add").is_some() {
         edit.pairs.push(blank_pair());
     } else if let Some(number) = form.button("remove") {
@@ -45,6 +47,18 @@ pub(super) fn handle_button(edit: &mut Edit, form: &Form, entropy: &dyn Entropy)
     }
     count(edit);
     true
+}
+
+/// Discards the input that replaces a stored value.
+fn keep(edit: &mut Edit, label: &str) {
+    match find_pair(edit, label) {
+        Some(pair) => {
+            if let Some(reference) = pair.replaces.take() {
+                pair.value = Entry::Unchanged { reference };
+            }
+        }
+        None => set_entry(edit, label, Entry::Unchanged { reference: label.to_owned() }),
+    }
 }
 
 /// Loads the stored value into its field for editing, or returns an error message for the user.
@@ -139,10 +153,10 @@ fn set_entry(edit: &mut Edit, label: &str, entry: Entry) {
         "value" => edit.value = entry,
         "username" => edit.username = entry,
         "password" => edit.password = entry,
-        "new" => edit.pairs.push(Pair { key: Field::default(), value: entry, is_json: false }),
+        "new" => edit.pairs.push(Pair::new(Field::default(), entry, false)),
         number => {
             if let Some(pair) = find_pair(edit, number) {
-                pair.value = entry;
+                pairs::replace(pair, entry);
             }
         }
     }
@@ -235,11 +249,7 @@ mod tests {
     #[test]
     fn save_imports_pending_env_text() {
         let mut edit = edit();
-        edit.pairs = vec![Pair {
-            key: Field::new("B"),
-            value: Entry::Unchanged { reference: "B".to_owned() },
-            is_json: false,
-        }];
+        edit.pairs = vec![Pair::new(Field::new("B"), Entry::Unchanged { reference: "B".to_owned() }, false)];
         edit.env = Some(to_plaintext("A=1\nB=2\n"));
         assert_eq!(prepare_save(&mut edit), Ok(()));
         assert_eq!(keys(&edit), ["B", "A"]);

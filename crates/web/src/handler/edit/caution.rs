@@ -15,6 +15,7 @@ const DISCONNECTED: &str =
 /// A message for the user, unless the form has already shown the same one.
 pub(super) fn check(edit: &mut Edit) -> Result<(), String> {
     let mut cautions = pasted(edit);
+    cautions.extend(emptied(edit));
     cautions.extend(rotation(edit).map(str::to_owned));
     let text = cautions.join(" ");
     if text.is_empty() || text == edit.cautioned {
@@ -22,6 +23,16 @@ pub(super) fn check(edit: &mut Edit) -> Result<(), String> {
     }
     edit.cautioned = text;
     Err(format!("Not saved yet. {} If this is intended, submit the form again.", edit.cautioned))
+}
+
+/// An empty field leaves a single value or a login as it is, but a key can have an empty value.
+fn emptied(edit: &Edit) -> impl Iterator<Item = String> {
+    let emptied = edit.pairs.iter().filter(|pair| !has_input(&pair.value));
+    emptied.filter_map(|pair| pair.replaces.as_ref()).map(|key| {
+        format!(
+            "The value of {key} would become empty. To leave it as it is, select “Keep the stored value”."
+        )
+    })
 }
 
 fn rotation(edit: &Edit) -> Option<&'static str> {

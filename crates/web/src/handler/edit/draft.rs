@@ -1,8 +1,10 @@
 //! Builds the editor's state from defaults, a stored secret or a submitted form.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_app::secrets::{DescribedSecret, VersionTag};
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::secret::VersionNumber;
 use hyperion_vault_core::time::Seconds;
 use zeroize::Zeroizing;
 
@@ -25,6 +27,7 @@ pub(super) fn blank(frame: Frame, folder: &str, format: Format) -> Edit {
         edited: None,
         may: EditPermissions { values: true, settings: true, versions_max: true },
         problem: None,
+        offers_restore: false,
         cautioned: String::new(),
         name: Field::new(folder),
         format,
@@ -54,7 +57,7 @@ pub(super) fn blank(frame: Frame, folder: &str, format: Format) -> Edit {
 }
 
 pub(super) fn blank_pair() -> Pair {
-    Pair { key: Field::default(), value: Entry::blank(), is_json: false }
+    Pair::new(Field::default(), Entry::blank(), false)
 }
 
 /// `keys` are the keys of a map, each with whether its value is JSON.
@@ -66,8 +69,7 @@ pub(super) fn from_secret(
 ) -> Edit {
     let secret = &described.secret;
     let kept = |reference: &str| Entry::Unchanged { reference: reference.to_owned() };
-    let pair =
-        |(key, is_json): &(String, bool)| Pair { key: Field::new(key), value: kept(key), is_json: *is_json };
+    let pair = |(key, is_json): &(String, bool)| Pair::new(Field::new(key), kept(key), *is_json);
     let stored = settings::stored(described);
     let mut edit = Edit {
         value: kept("value"),
@@ -90,19 +92,27 @@ pub(super) fn from_secret(
     edit
 }
 
-/// Reads the state in which the editor was opened from the form's hidden fields.
-pub(super) fn existing(form: &Form, described: &DescribedSecret, may_open: bool) -> ExistingSecret {
-    let tag = form.text("seen");
+/// Reads the state in which the editor was opened from the form's hidden fields. The secret may be gone.
+pub(super) fn existing(
+    form: &Form,
+    name: &SecretName,
+    described: Option<&DescribedSecret>,
+    may_open: bool,
+) -> ExistingSecret {
     ExistingSecret {
-        name: described.secret.name.to_string(),
-        version: tag.split('-').next().and_then(|version| version.parse().ok()).unwrap_or(0),
-        tag: tag.to_owned(),
-        settings: settings::from_form(form, "was_", settings::stored(described)),
+        name: name.to_string(),
+        version: seen_version(form).map_or(0, VersionNumber::get),
+        tag: form.text("seen").to_owned(),
+        settings: settings::from_form(form, "was_", described.map(settings::stored).unwrap_or_default()),
         keys: form.all("had").map(str::to_owned).collect(),
         changes: 0,
-        has_target: described.secret.target.is_some(),
+        has_target: described.is_some_and(|described| described.secret.target.is_some()),
         may_open,
     }
+}
+
+pub(super) fn seen_version(form: &Form) -> Option<VersionNumber> {
+    form.text("seen").split('-').next()?.parse().ok().map(VersionNumber::new)
 }
 
 pub(super) fn from_form(frame: Frame, form: &Form, edited: Option<ExistingSecret>) -> Edit {
@@ -137,11 +147,16 @@ fn pairs(form: &Form) -> Vec<Pair> {
     let stored_keys: BTreeSet<&str> = form.all("had").collect();
     let values = form.all("pair_value").zip(form.all("pair_value_kept"));
     let types = form.all("pair_type").chain(std::iter::repeat(""));
-    let pairs = form.all("pair_key").zip(values).zip(types).map(|((key, (value, kept)), value_type)| Pair {
+    let replaced = form.all("replaces").filter_map(|text| text.split_once(':'));
+    let replaced: BTreeMap<usize, &str> =
+        replaced.filter_map(|(at, key)| Some((at.parse().ok()?, key))).collect();
+    let rows = form.all("pair_key").zip(values).zip(types).enumerate();
+    let pairs = rows.map(|(at, ((key, (value, kept)), value_type))| Pair {
         // Trimming a stored key would rename it.
         key: Field::new(if stored_keys.contains(key) { key } else { key.trim() }),
         value: entry(value, kept),
         is_json: value_type == "json",
+        replaces: replaced.get(&at).map(|key| (*key).to_owned()),
     });
     pairs.collect()
 }

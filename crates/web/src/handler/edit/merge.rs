@@ -150,7 +150,7 @@ fn merge_pairs(pairs: &mut Vec<Pair>, base_keys: &[String], base: &Base, theirs:
     }
     let stored = |key: &str| {
         let value = Entry::Unchanged { reference: key.to_owned() };
-        Some(Pair { key: Field::new(key), value, is_json: theirs.get(key)?.is_json })
+        Some(Pair::new(Field::new(key), value, theirs.get(key)?.is_json))
     };
     for pair in std::mem::take(pairs) {
         if taken.remove(&pair.key.value) {

@@ -22,8 +22,15 @@ pub(crate) fn editable(text: &str, is_json: bool) -> (Plaintext, bool) {
 
 pub(super) fn load(pair: &mut Pair, text: &str, is_json: bool) {
     let (text, is_json) = editable(text, is_json);
-    pair.value = Entry::Input { text, error: None };
+    replace(pair, Entry::Input { text, error: None });
     pair.is_json = is_json;
+}
+
+/// Gives a pair another value, and notes the stored one so that the user can return to it.
+pub(super) fn replace(pair: &mut Pair, value: Entry) {
+    if let Entry::Unchanged { reference } = std::mem::replace(&mut pair.value, value) {
+        pair.replaces = Some(reference);
+    }
 }
 
 /// Checks that keys are unique, that every value has a key, and that JSON values parse. Attaches errors to their fields.
@@ -141,7 +148,7 @@ mod tests {
     use crate::view::Field;
 
     fn pair(key: &str, text: &str, is_json: bool) -> Pair {
-        Pair { key: Field::new(key), value: Entry::Input { text: to_plaintext(text), error: None }, is_json }
+        Pair::new(Field::new(key), Entry::Input { text: to_plaintext(text), error: None }, is_json)
     }
 
     #[test]
