@@ -78,14 +78,15 @@ async fn refuses_cursors_that_would_miss_changes() {
     assert!(quiet.line().await.unwrap()["event"].is_null() && quiet.cursor != oldest);
 
     let file = backup(&vault).await;
-    for scope in ["", "?prefix=busy"] {
+    // Only a full restore takes version numbers back.
+    for (scope, event) in [("", "updated busy 13"), ("?prefix=busy", "updated busy 14")] {
         let mut before = open(&vault, "").await;
         assert_eq!(restore(&vault, scope, file.clone()).await.status(), 204);
         assert_eq!(before.rest().await, [""; 0]);
         assert!(refusal(&vault, &format!("after={}", before.cursor), 410).await.contains("restore"));
         let mut after = open(&vault, "").await;
         put(&vault, "busy").await;
-        assert_eq!(after.events(1).await, ["updated busy 13"]);
+        assert_eq!(after.events(1).await, [event]);
     }
 
     let cursor = open(&vault, "").await.cursor;

@@ -130,6 +130,7 @@ async fn restore_preview_lists_all_that_ends() {
         )
         .await;
     }
+    post(&vault, "admin/people/enable", json!({"name": "grace"})).await;
     log_in(&vault, "userpass/login/grace", json!({"password": "first"})).await;
     get(&vault, "db/roles/other").await;
     assert_eq!(status(&vault, ADMIN, "identity/group/name/newer").await, 404);

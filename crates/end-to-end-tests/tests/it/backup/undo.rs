@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{backup, put, restore};
 use crate::terminal::{expect_code, run, run_piped};
-use crate::vault::{Vault, expect};
+use crate::vault::Vault;
 
 #[track_caller]
 fn ok(vault: &Vault, line: &str) -> String {
@@ -28,7 +28,7 @@ fn deleted_id(vault: &Vault, name: &str) -> String {
 }
 
 async fn read(vault: &Vault, name: &str) -> (Value, Value) {
-    let mut read = expect(vault.request(Method::GET, &format!("/v1/secrets/{name}")), 200).await;
+    let mut read = vault.expect(Method::GET, &format!("/v1/secrets/{name}"), Value::Null, 200).await;
     (read["version"].take(), read["value"].take())
 }
 
@@ -38,7 +38,8 @@ async fn a_restore_from_the_wrong_day_can_be_undone() {
     let vault = Vault::start(&[]);
     ok(&vault, "project create shop -e prod");
     pipe(&vault, "env set KEY --in shop -e prod", "monday");
-    pipe(&vault, "secret put shop/unkept --keep 0", "monday");
+    pipe(&vault, "secret put shop/unkept", "monday");
+    ok(&vault, "secret set shop/unkept --keep 0");
     for name in ["shop/changed", "shop/same", "shop/deleted", "shop/reused", "shop/described"] {
         put(&vault, name, "monday").await;
     }

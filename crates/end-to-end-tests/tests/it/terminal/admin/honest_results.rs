@@ -21,7 +21,7 @@ fn reports_partial_and_ineffective_results() {
     cli.ok("backup before.backup");
     cli.piped("user create ada", "password", 0, "created");
     cli.ok("user disable ada");
-    cli.expect("restore before.backup --dry-run", 0, "and stay so: userpass/ada");
+    cli.expect("restore before.backup --dry-run", 0, "and stay so: ada");
 
     for arguments in [
         &["user", "reset-password", "ada", "hunter2"][..],

@@ -35,7 +35,7 @@ fn restore_reports_paused_rotation() {
     cli.ok("mount create transit --type transit");
     cli.ok("write transit/keys/orders auto_rotate_period=1h");
     copy_cli.save("backup", cli.ok("backup -"));
-    copy_cli.expect("restore backup --dry-run", 0, "scheduled rotation will be paused");
+    copy_cli.expect("restore backup --dry-run", 0, "scheduled rotation are paused after the restore");
     copy_cli.expect("restore backup --yes", 0, "run `hyperion-vault lease resume`");
 }
 

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_auth::invitation::ended_digest;
-use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName, ClusterSetting, SettingKind, User};
+use hyperion_vault_core::auth::{AuthMount, AuthName, ClusterSetting, SettingKind, User};
 use hyperion_vault_core::identity::{Alias, Identity, IdentityId, IdentityKind, StoredIdentity};
 use hyperion_vault_core::service_token::{TokenMetadata, TokenText};
 use hyperion_vault_core::state::content::ContentRecord;
@@ -258,14 +258,19 @@ impl LiveLogins {
         id
     }
 
-    /// Returns the entity's first login as `METHOD/NAME`, or else its name.
+    /// Returns one of the entity's logins, as `METHOD/NAME` if the backup has its auth method, or else the entity's name.
     fn name_of(&self, entity: &Identity) -> String {
         // The alias of an AppRole is its role ID, which is a credential.
-        let mut methods = self.methods.iter().filter(|(_, method)| method.method != AuthMethod::AppRole);
-        let login = methods.find_map(|(path, method)| {
-            Some(format!("{path}/{}", entity.alias_at(&method.api_accessor())?.known_name()))
+        let logins =
+            entity.aliases.iter().filter(|alias| !alias.mount_accessor.as_str().starts_with("auth_approle_"));
+        let names = logins.map(|alias| {
+            let mut methods = self.methods.iter();
+            match methods.find(|(_, method)| method.api_accessor() == alias.mount_accessor.as_str()) {
+                Some((path, _)) => format!("{path}/{}", alias.known_name()),
+                None => alias.known_name().to_owned(),
+            }
         });
-        login.unwrap_or_else(|| entity.name.to_string())
+        names.min().unwrap_or_else(|| entity.name.to_string())
     }
 
     fn take_alias(&mut self, alias: &Alias, owner: IdentityId) {
