@@ -4,9 +4,9 @@ use hyperion_vault_api::client::{MfaEnrollment, PathVerb};
 use serde_json::Value;
 
 use crate::error::{invalid, not_found};
-use crate::listing::{strings, text};
+use crate::listing::text;
 use crate::request::unreadable;
-use crate::{Admin, AdminError, Body, Fields, Person, Resource, Result};
+use crate::{Admin, AdminError, Body, Fields, Person, Result};
 
 pub(crate) const METHODS: &str = "identity/mfa/method/totp";
 pub(crate) const ENFORCEMENTS: &str = "identity/mfa/login-enforcement";
@@ -16,20 +16,6 @@ impl Admin {
     /// Returns the enforcements by name.
     pub async fn mfa_enforcements(&self) -> Result<Fields> {
         Ok(self.list(ENFORCEMENTS, &[]).await?.key_info)
-    }
-
-    /// Warns of the enforcements that name a group that is about to be deleted, if the token can read them.
-    pub async fn warn_of_lost_mfa(&self, group: &Resource) {
-        let Ok(rules) = self.mfa_enforcements().await else { return };
-        let Ok(fields) = self.fields(group).await else { return };
-        for (name, rule) in &rules {
-            let ids = rule.as_object().map(|rule| strings(rule, "identity_group_ids")).unwrap_or_default();
-            if ids.iter().any(|id| id == text(&fields, "id")) {
-                self.warn(&format!(
-                    "the MFA enforcement {name} names the {group}; without the group, its members may log in with no second factor"
-                ));
-            }
-        }
     }
 
     /// Creates an enforcement, and an MFA method with self-enrollment if there is none.

@@ -107,13 +107,27 @@ pub struct UndeleteRequest {
     pub id: Option<String>,
 }
 
-/// `POST /v1/secrets/{name}/move` and `/copy`.
+/// `POST /v1/secrets/{name}/move`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RelocateRequest {
     /// A name in the same mount, or a full path such as `/payroll/key`.
     pub to: String,
+}
+
+/// `POST /v1/secrets/{name}/copy`.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct CopyRequest {
+    /// A name in the same mount, or a full path such as `/payroll/key`.
+    pub to: String,
+    /// Whether to copy the past versions too. Whoever can read the copy can then read them.
+    // Always sent, so that a server that would copy them anyway refuses the request.
+    #[serde(default)]
+    pub history: bool,
 }
 
 /// One secret of `GET /v1/deleted`.
@@ -281,9 +295,18 @@ pub struct PutOptions {
     rotation_interval_secs: Option<u64>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     expires: BTreeMap<String, Option<String>>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    merge_metadata: BTreeMap<String, Option<String>>,
 }
 
 impl PutOptions {
+    /// Sets one entry of an existing secret's custom metadata, and keeps the others. `None` removes it.
+    #[must_use]
+    pub fn metadata_entry(mut self, key: &str, text: Option<&str>) -> PutOptions {
+        self.merge_metadata.insert(key.to_owned(), text.map(str::to_owned));
+        self
+    }
+
     /// Sets the date (`YYYY-MM-DD`) on which a vendor expires one `key` of an existing secret, or all of it if `key` is
     /// empty. `None` removes the date.
     #[must_use]

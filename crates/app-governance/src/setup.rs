@@ -21,7 +21,7 @@ use hyperion_vault_app::access::roles::{NewRole, Roles};
 use hyperion_vault_app::cluster_settings::auth_name;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::MountChange;
-use hyperion_vault_app::reused_names::Name;
+use hyperion_vault_app::reused_names::{Name, check_role_name};
 use hyperion_vault_app::state::replica::{Replica, request};
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::form::Submission;
@@ -90,7 +90,10 @@ impl Setup {
         let source = source::choose(&self.replica.view(), answers, existing.as_ref())?;
         let role = existing.is_none().then(|| read_only_role(name, &source.name)).transpose()?;
         let earlier_holders = match &role {
-            Some(role) => Name::Role(role.name.clone()).notice_if_taken(&self.replica, audit).await,
+            Some(role) => {
+                Box::pin(check_role_name(&self.replica, &role.name)).await?;
+                Name::Role(role.name.clone()).notice_if_taken(&self.replica, audit).await
+            }
             None => None,
         };
         let mut run = Run { setup: self, caller, path, remarks: String::new(), created: Vec::new() };

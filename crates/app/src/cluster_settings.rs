@@ -57,6 +57,16 @@ impl ClusterSettings {
         Ok(self.grants.verified(found)?.map(|found| found.setting))
     }
 
+    /// Whether there is such a row, even an altered one.
+    pub(crate) fn exists(
+        &self,
+        mount: &AuthName,
+        kind: SettingKind,
+        name: &AuthName,
+    ) -> Result<bool, AppError> {
+        Ok(cluster_settings::get(&*self.replica.view(), mount, kind, name)?.is_some())
+    }
+
     /// Returns the auth method mounted at `name`. The token mount has a row only once it is tuned.
     pub fn mount(&self, name: &AuthName) -> Result<Option<AuthMount>, AppError> {
         Ok(match self.get(name, SettingKind::Mount, &AuthName::default())? {
@@ -222,18 +232,13 @@ impl ClusterSettings {
         name: &AuthName,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        let user = Name::User { mount: mount.clone(), name: name.clone() };
         let mount = mount.clone();
         let name = name.clone();
         let _lock = self.replica.lock_grants().await;
         let deleted = self
             .replica
             .change(Command::DeleteClusterSetting(DeleteClusterSetting { mount, kind, name }), audit);
-        let deleted = deleted.await;
-        if deleted.is_ok() && kind == SettingKind::User {
-            user.announce_freed(&self.replica, audit).await;
-        }
-        match deleted {
+        match deleted.await {
             Ok(_) | Err(ChangeError::Refused(Refusal::ClusterSettingNotFound)) => Ok(()),
             Err(other) => Err(other.into()),
         }

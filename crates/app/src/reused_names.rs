@@ -1,10 +1,12 @@
 //! Tells the caller when something gets, or passes on, rights only because of its name.
 //!
 //! Records refer to roles, policies and paths by name, and may do so before those exist, as Terraform often does. So the
-//! change succeeds, with a [notice](request::notify). Rows are not verified here, because a notice grants nothing.
+//! change succeeds, with a [notice](request::notify). What is left over from a deleted role or person refuses a new one
+//! instead. Rows are not verified here, because neither a notice nor a refusal grants anything.
 
 mod attachments;
 mod person;
+mod role;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -21,13 +23,14 @@ use hyperion_vault_core::time::Timestamp;
 
 pub use attachments::INVITED;
 pub(crate) use attachments::{Attachment, attachments};
+pub(crate) use person::check_personal_paths;
+pub use role::check_role_name;
 
 use crate::error::AppError;
 use crate::ports::View;
 use crate::state::holders::{self, Holder, Order, referenced_roles};
 use crate::state::replica::{Replica, request};
 use crate::state::scan::visit_table;
-use person::Entity;
 
 /// The most rows of each table that are examined.
 const ROWS_MAX: usize = 50_000;
@@ -42,11 +45,6 @@ pub enum Name {
     Group(IdentityName),
     Entity(IdentityName),
     User {
-        mount: AuthName,
-        name: AuthName,
-    },
-    /// A user whose invitation has already checked that their entity has no attachments.
-    Invitee {
         mount: AuthName,
         name: AuthName,
     },
@@ -119,7 +117,6 @@ impl Name {
             }
             Name::Entity(_)
             | Name::User { .. }
-            | Name::Invitee { .. }
             | Name::AppRole { .. }
             | Name::Account { .. }
             | Name::Alias { .. } => {
@@ -131,14 +128,13 @@ impl Name {
         })
     }
 
-    /// Call it after a role, policy or user was deleted, or a person has left.
+    /// Call it after a policy was deleted, or a person has left.
     pub(crate) async fn announce_freed(&self, replica: &Replica, audit: &mut AuditContext) {
         let Some(found) = Box::pin(self.references(replica, audit.is_admin())).await.describe() else {
             return;
         };
         let (kind, name) = self.label();
-        let verb =
-            if matches!(self, Name::User { .. } | Name::Account { .. }) { "inherit" } else { "apply to" };
+        let verb = if matches!(self, Name::Account { .. }) { "inherit" } else { "apply to" };
         request::notify(format!("a new {kind} named {name} would {verb}: {found}"));
     }
 
@@ -148,7 +144,7 @@ impl Name {
             Name::Policy(name) => ("policy", name.as_str()),
             Name::Group(name) => ("group", name.as_str()),
             Name::Entity(name) => ("entity", name.as_str()),
-            Name::User { name, .. } | Name::Invitee { name, .. } => ("user", name.as_str()),
+            Name::User { name, .. } => ("user", name.as_str()),
             Name::AppRole { name, .. } => ("AppRole", name.as_str()),
             Name::LoginRole { name, .. } => ("login role", name.as_str()),
             Name::Account { name, .. } => ("account", name.as_str()),
@@ -175,20 +171,19 @@ impl Name {
     async fn find_references(&self, replica: &Replica, found: &mut References) -> Result<(), AppError> {
         let view = &replica.view();
         match self {
-            Name::Role(_) | Name::Policy(_) => found.add_holders(view, self, replica.now(view)?).await?,
-            Name::Entity(name) => found.add_used_templates(view, &["name".to_owned()], name.as_str()).await?,
-            Name::User { mount, name } => found.add_user(view, mount, name, Entity::Unchecked).await?,
-            Name::Invitee { mount, name } => found.add_user(view, mount, name, Entity::Blank).await?,
-            Name::AppRole { mount, role_id, .. } => {
-                found.add_login(view, mount, role_id, Entity::Unchecked).await?
+            Name::Role(_) | Name::Policy(_) => {
+                found.add_holders(view, self, replica.now(view)?, ROWS_MAX, None).await?
             }
+            Name::Entity(name) => found.add_used_templates(view, &["name".to_owned()], name.as_str())?,
+            Name::User { mount, name } => found.add_user(view, mount, name).await?,
+            Name::AppRole { mount, role_id, .. } => found.add_login(view, mount, role_id).await?,
             Name::Account { mount, accessor, .. } => {
                 let fields = [mount.as_str(), accessor.as_str()]
                     .map(|at| [format!("aliases.{at}.name"), format!("aliases.{at}.metadata.")]);
                 found.add_templates(view, fields.as_flattened()).await?;
             }
             Name::Alias { mount, accessor, name } => {
-                found.add_alias_name(view, [mount.as_str(), accessor.as_str()], name).await?
+                found.add_alias_name(view, [mount.as_str(), accessor.as_str()], name)?
             }
             Name::Group(name) => {
                 let placeholder = format!("identity.groups.names.{name}.");
@@ -283,8 +278,17 @@ impl References {
         (!self.named.is_empty()).then(|| self.named.join(", "))
     }
 
-    async fn add_holders(&mut self, view: &View, name: &Name, now: Timestamp) -> Result<(), AppError> {
+    /// Adds what holds a role or policy. With `created_by`, skips the records that were created after that time.
+    async fn add_holders(
+        &mut self,
+        view: &View,
+        name: &Name,
+        now: Timestamp,
+        rows_max: usize,
+        created_by: Option<Timestamp>,
+    ) -> Result<(), AppError> {
         let mut visit = |holder: Holder<'_>| match holder {
+            _ if created_by.is_some_and(|at| at < holder.created_at()) => {}
             Holder::Setting(row) => {
                 if let Some(kind) = name.holder_kind(&row.setting) {
                     self.add(kind, &format_args!("{}/{}", row.mount, row.name));
@@ -304,7 +308,7 @@ impl References {
         };
         let has_name = |roles: &[RoleName], policies: &PolicyNames| name.is_among(roles, policies);
         let extent =
-            holders::visit_up_to(view, now, Order::SettingsFirst, ROWS_MAX, &has_name, &mut visit).await?;
+            holders::visit_up_to(view, now, Order::SettingsFirst, rows_max, &has_name, &mut visit).await?;
         self.is_partial |= !extent.is_complete();
         Ok(())
     }

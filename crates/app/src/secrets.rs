@@ -47,7 +47,7 @@ pub use import::{ImportPermit, SecretImport, VersionImport};
 pub use input::{NewSecret, NewSecretValue, SecretChange};
 pub use key_history::ChangedKeys;
 pub use map::{KeyChanges, SecretMap};
-pub use move_copy::MoveCopyPermits;
+pub use move_copy::{MoveCopyPermits, Renamed, check_restrictions};
 pub use read::{DescribedSecret, ListQuery, ListedVersion, Page, VerifyOutcome, batch_too_large};
 pub use rotate::{
     AttemptError, FailedAttempt, LoginTest, ManagedAccounts, Rotation, RotationAttempts,

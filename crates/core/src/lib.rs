@@ -47,6 +47,7 @@ pub mod time;
 pub mod token;
 pub mod token_limits;
 pub mod usage;
+pub mod user_password;
 pub mod vendor_expiry;
 pub mod watch;
 pub mod wrap;

@@ -41,7 +41,7 @@ const AUDIT_FILTERS: &[Query] = &[
 endpoints! {
     CreateSecret POST "/v1/secrets" 201 Applied Token SecretCreate secrets::create(secrets, secret_mounts):
         Spec::new("Create a secret", Token)
-            .in_mount().idempotency_key().request::<CreateSecretBody>().response::<SecretValue>()
+            .in_mount().idempotency_key().request::<CreateSecretBody>().response::<WrittenSecret>()
             .query(&[
                 ("source", Text, "The secret that the value was copied from, for the audit log. Requires read on it"),
             ]);
@@ -87,7 +87,7 @@ endpoints! {
 
     RotateSecret POST "/v1/secrets/{name}/rotate" 200 Applied Token SecretRotate secrets::rotate(secrets):
         Spec::new("Rotate an automatic secret now", Token)
-            .secret_name().in_mount().if_match().idempotency_key().response::<SecretValue>();
+            .secret_name().in_mount().if_match().idempotency_key().response::<WrittenSecret>();
 
     RollBackSecret POST "/v1/secrets/{name}/rollback" 200 Applied Token SecretRollBack secrets::roll_back(secrets):
         Spec::new("Roll back by copying an earlier value to a new version", Token)
@@ -129,8 +129,8 @@ endpoints! {
             .response::<MetadataAnswer>();
 
     CopySecret POST "/v1/secrets/{name}/copy" 200 Applied Token SecretCopy move_copy::copy(secrets, secret_mounts):
-        Spec::new("Copy a secret with its history", Token)
-            .secret_name().in_mount().if_match().idempotency_key().request::<RelocateRequest>()
+        Spec::new("Copy a secret, with its history if asked", Token)
+            .secret_name().in_mount().if_match().idempotency_key().request::<CopyRequest>()
             .response::<MetadataAnswer>();
 
     ImportSecret POST "/v1/secrets/{name}/import" 200 Applied Token SecretImport import::import(secrets):
@@ -146,8 +146,11 @@ endpoints! {
                 ("after", Text, "Cursor from an earlier line. Defaults to the present"),
             ]);
 
-    CreateShare POST "/v1/shares" 201 Applied Token ShareCreate shares::create(shares):
-        Spec::new("Create a one-time share", Token).request::<ShareRequest>().response::<ShareAnswer>();
+    CreateShare POST "/v1/shares" 201 Applied Token ShareCreate shares::store(shares, secret_mounts):
+        Spec::new("Create a one-time share", Token).request::<ShareRequest>().response::<ShareAnswer>()
+            .query(&[
+                ("source", Text, "The secret that the value was read from, for the list and the audit log. Requires read on it"),
+            ]);
 
     OpenShare POST "/v1/shares/open" 200 Applied Guess ShareOpen shares::open(shares):
         Spec::new("Read and delete a one-time share", Public)
@@ -158,7 +161,7 @@ endpoints! {
             .request::<RedeemLoginRequest>().response::<RedeemedLogin>().errors(&[404]);
 
     ListShares GET "/v1/shares" 200 Configurable Token ShareList shares::list(shares):
-        Spec::new("List the caller's unopened shares, or all for an admin", Token).list_response::<ShareInfo>();
+        Spec::new("List the caller's unopened shares, or all for an admin", Token).list_response::<ListedShare>();
 
     RevokeShare DELETE "/v1/shares/{name}" 204 Applied Token ShareRevoke shares::revoke(shares):
         Spec::new("Delete an unopened share", Token).parameter("id", Text);
@@ -219,7 +222,7 @@ endpoints! {
             .query(&[
                 ("dry_run", Flag, "Return RestoreEffects without making changes"),
                 ("scheduled", Text, "Restore this backup from the node's destinations, without a request body"),
-                ("prefix", Text, "Restore only secrets with this name prefix"),
+                ("prefix", Text, "Restore only this folder, and without a final slash also the secret of that name"),
                 ("secret", Text, "Restore only the secret with exactly this name"),
                 ("revive_tokens", Flag, "Reinstate tokens that were revoked after the backup"),
                 ("unreadable", Flag, "Restore even if the KMS cannot decrypt some values"),
@@ -285,6 +288,10 @@ endpoints! {
     ReviewKeptAccess POST "/v1/admin/access/kept" 200 Applied Token AccessReview kept::of_rights(owners):
         Spec::new("List or end what someone keeps of a lost role, policy or group", Token)
             .request::<KeptAccessRequest>().response::<KeptAccess>().errors(&[404, 409]);
+
+    PlanProtection POST "/v1/admin/access/tokenless" 200 Latest Token AccessReview access::plan_protection(access_review):
+        Spec::new("Tell how a change would affect reads without a token", Token)
+            .request::<ProtectionRequest>().response::<ProtectionPlan>().read_only();
 
     ListUses GET "/v1/admin/access/uses" 200 Latest Token AccessReview uses::list(people):
         Spec::new("List a secret's readers, what nobody uses, or who lacks a current version", Token)
@@ -508,6 +515,10 @@ endpoints! {
     DeleteProject POST "/v1/admin/projects/{name}/delete" 200 Applied Token ProjectDelete projects::delete(projects):
         Spec::new("Delete a project or an environment", Token)
             .request::<DeleteProjectRequest>().response::<ProjectChange>();
+
+    UndeleteEnvironment POST "/v1/admin/projects/{name}/undelete" 200 Applied Token ProjectWrite projects::undelete(projects):
+        Spec::new("Bring back a deleted environment, with its layers and members", Token)
+            .request::<UndeleteEnvironmentRequest>().response::<ProjectChange>();
 
     ListLockouts GET "/v1/admin/lockouts" 200 Applied Token LockoutList lockouts::list(lockouts):
         Spec::new("List the addresses locked out on this node", Token).list_response::<LockoutDetails>();

@@ -1,5 +1,6 @@
 //! Renames a project or an environment. Its secrets move with their history, and the rules of all roles are rewritten
-//! to the new paths. Policies are not rewritten, so the caller gets a warning about those that are affected.
+//! to the new paths. Policies are not rewritten: one whose restriction would be lifted refuses the rename, and the caller
+//! gets a warning about those whose grants are affected.
 
 mod carry;
 mod history;
@@ -9,6 +10,7 @@ use std::collections::BTreeSet;
 use hyperion_vault_app::access::identity::Revised;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::steps::SecretStep;
+use hyperion_vault_app::secrets::{Renamed, check_restrictions};
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Role, Rule};
@@ -31,6 +33,7 @@ impl Planner<'_, '_> {
         if !folder::below(self.view, &to)?.is_empty() {
             return Err(name_conflict(format_args!("{to} is already a folder")));
         }
+        check_restrictions(self.view, Renamed::Project, &project.folder, &to)?;
         self.add_step("rename", format_args!("project {} to {to}", project.folder));
         self.move_all(folder::below(self.view, &project.folder)?, &project.folder, &to)?;
         self.record_rename(&mut project, self.permit.folder(), &to)?;
@@ -66,6 +69,7 @@ impl Planner<'_, '_> {
         if !name.eq_ignore_ascii_case(new_name.as_str()) {
             self.check_case_conflict(&project, &new_name)?;
         }
+        check_restrictions(self.view, Renamed::Environment, &from, &to)?;
         self.add_step("rename", format_args!("environment {from} to {to}"));
         self.move_all(moved, &from, &to)?;
         self.record_rename(&mut project, &from, &to)?;

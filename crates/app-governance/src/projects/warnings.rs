@@ -57,17 +57,6 @@ impl Planner<'_, '_> {
             for effect in effects(names, reads, reads) {
                 self.warn(format!("the policy {} {effect}", stored.name));
             }
-            let folder = self.permit.folder();
-            let is_rename = names.iter().any(|(old, _)| old.is_some());
-            if let Some(restriction) = policy.restriction()
-                && is_rename
-                && stored.text.contains(&format!("/{folder}"))
-            {
-                self.warn(format!(
-                    "the policy {} names {folder} and has {restriction}, which do not follow a rename",
-                    stored.name
-                ));
-            }
         }
         Ok(())
     }

@@ -133,8 +133,7 @@ impl AccessReview {
                 "one of its roles or policies failed verification",
             )]);
         };
-        let mut deciding = rules_for(&acl, question);
-        deciding.extend(acl.lasting().into_iter().flat_map(|lasting| rules_for(lasting, question)));
+        let deciding = rules_for(&acl, question);
         let mut reasons = Vec::new();
         for grant in rights.grants() {
             let found = match &grant {

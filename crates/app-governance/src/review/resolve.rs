@@ -32,11 +32,11 @@ pub(crate) enum NameScope {
     Current,
     /// Current people or, if none matches, deleted ones, who may still know secrets.
     CurrentOrFormer,
-    /// Anyone who has an entity, as a project's owner must. This includes deleted users, entities by their own name,
-    /// and machines by their short name, which every release has accepted here.
+    /// Anyone who has an entity, as a project's owner must. This includes deleted users. A machine, or an entity without
+    /// a person's login, must be given by its full name.
     Entity,
-    /// Members of groups and holders of second factors. It differs from `Entity` in two ways: a password user counts
-    /// even without an entity, and a machine or an entity without a person's login must be given by its full name.
+    /// Members of groups and holders of second factors. Unlike with `Entity`, a password user counts even without an
+    /// entity.
     Member,
 }
 

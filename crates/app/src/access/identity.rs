@@ -17,6 +17,7 @@ mod login;
 mod members;
 mod membership_ends;
 mod merge;
+mod newcomers;
 mod reader;
 mod reported;
 mod rights;
@@ -124,7 +125,7 @@ impl Identities {
                 }
                 Selector::Body => None,
             };
-            found.iter().try_for_each(|stored| draft.remove(stored))
+            found.iter().try_for_each(|stored| draft.delete(stored))
         })
         .await
     }
@@ -141,7 +142,7 @@ impl Identities {
             let remove_batch = |draft: &mut Draft<'_>| {
                 for id in batch {
                     let found = identities::get(draft.reader.rows, IdentityKind::Entity, *id)?;
-                    found.iter().try_for_each(|stored| draft.remove(stored))?;
+                    found.iter().try_for_each(|stored| draft.delete(stored))?;
                 }
                 Ok(())
             };

@@ -16,7 +16,7 @@ use hyperion_vault_core::state::{Command, Effect, Refusal};
 
 use crate::error::AppError;
 use crate::ports::View;
-use crate::reused_names::Name;
+use crate::reused_names::{Name, check_role_name};
 use crate::state::grants::GrantVerifier;
 use crate::state::replica::{ChangeError, Replica};
 use crate::state::revision;
@@ -44,7 +44,7 @@ impl Roles {
     }
 
     /// # Errors
-    /// [`AppError::Conflict`] when the name is taken; [`AppError::Invalid`] for too many rules.
+    /// [`AppError::Conflict`] when the name is taken, or still held from a deleted role; [`AppError::Invalid`] for too many rules.
     pub async fn create(
         &self,
         permit: AdminPermit,
@@ -72,6 +72,7 @@ impl Roles {
         };
         create.mac = Some(self.grants.mac(&create.mac_input())?);
         let _lock = self.replica.lock_grants().await;
+        Box::pin(check_role_name(&self.replica, &create.name)).await?;
         changed_role(self.replica.change(Command::CreateRole(create), audit).await?)
     }
 
@@ -192,11 +193,8 @@ impl Roles {
         name: RoleName,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        let lock = self.replica.lock_grants().await;
-        let role = changed_role(self.replica.change(Command::DeleteRole(DeleteRole { name }), audit).await?)?;
-        drop(lock);
-        Name::Role(role.name).announce_freed(&self.replica, audit).await;
-        Ok(())
+        let _lock = self.replica.lock_grants().await;
+        changed_role(self.replica.change(Command::DeleteRole(DeleteRole { name }), audit).await?).map(drop)
     }
 
     /// Builds the signed command. The MAC covers the whole role, so the existing row is verified first.

@@ -1,13 +1,14 @@
 //! Finds what the next holder of a person's name would get.
 
-use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind};
+use hyperion_vault_core::auth::{AuthMount, AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::identity::{Identity, IdentityKind};
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, KvVersion, Mount};
+use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::project::{PROJECTS_MAX, Project};
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
 use hyperion_vault_core::state::table::policies::StoredPolicy;
 use hyperion_vault_core::state::table::secrets::{self, Scope};
-use hyperion_vault_core::state::table::{cluster_settings, kv_mounts, meta, one_time};
+use hyperion_vault_core::state::table::{cluster_settings, kv_mounts, meta};
 use hyperion_vault_core::state::token_index::{TokenGroup, TokenGroups};
 use hyperion_vault_core::state::{Bearer, Rows, StateFault, has_valid_login_chain, service_token_live};
 use hyperion_vault_core::time::Timestamp;
@@ -16,16 +17,25 @@ use super::attachments::{Attachment, INVITED, attachments};
 use super::{References, quotes_path};
 use crate::error::AppError;
 use crate::ports::View;
+use crate::state::scan::scan_table;
 
 /// The most tokens of one entity that are examined.
 const TOKENS_MAX: usize = 1_000;
 
-/// Whether a login's entity may be that of an earlier person.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Entity {
-    Unchecked,
-    /// It has only what the change has just given it.
-    Blank,
+/// Refuses a username that a template in a policy turns into the path of existing secrets.
+pub(crate) fn check_personal_paths(
+    view: &View,
+    caller: &Principal,
+    (path, mount): (&AuthName, &AuthMount),
+    name: &AuthName,
+) -> Result<(), AppError> {
+    let mut found = References { shows_names: caller.acl.is_admin(), ..References::default() };
+    found.add_alias_name(view, [path.as_str(), &mount.api_accessor()], name.as_str())?;
+    let Some(paths) = found.describe() else { return Ok(()) };
+    Err(AppError::Conflict(format!(
+        "a new user named {name} would get the secrets that are already under that name ({paths}); choose another \
+         name, or move or delete them first"
+    )))
 }
 
 impl References {
@@ -35,7 +45,6 @@ impl References {
         view: &View,
         mount: &AuthName,
         alias: &AuthName,
-        state: Entity,
     ) -> Result<(), AppError> {
         let row = cluster_settings::get(&**view, mount, SettingKind::Mount, &AuthName::default())?;
         let Some(ClusterSetting::Mount(method)) = row.map(|row| row.setting) else { return Ok(()) };
@@ -43,61 +52,45 @@ impl References {
         let key = UniqueKey::AliasName { mount_accessor: &accessor, name: alias.as_str() };
         let entity = identities::find(&**view, IdentityKind::Entity, key)?.map(|stored| stored.identity);
         let now = meta::clock(&**view)?;
-        if let Some(entity) = &entity {
-            self.add_tokens(&**view, entity, now)?;
-        }
         let places = [mount.as_str(), accessor.as_str()];
-        if let Some(entity) = entity.filter(|_| state == Entity::Unchecked) {
+        if let Some(entity) = entity {
+            self.add_tokens(&**view, &entity, now)?;
             self.add_attachments(&**view, &entity, now)?;
             self.alias = entity.alias_at(&accessor).map(|alias| alias.id).filter(|_| !self.is_empty());
             let fields = ["id", "name"].map(str::to_owned);
             let of_alias = places.map(|at| format!("aliases.{at}."));
             self.add_templates(view, &[fields, of_alias].concat()).await?;
         } else {
-            self.add_alias_name(view, places, alias.as_str()).await?;
+            self.add_alias_name(view, places, alias.as_str())?;
         }
         Ok(())
     }
 
     /// `places` are the path and the accessor of the auth method. A template can use either.
-    pub(super) async fn add_alias_name(
+    pub(super) fn add_alias_name(
         &mut self,
         view: &View,
         places: [&str; 2],
         name: &str,
     ) -> Result<(), AppError> {
-        self.add_used_templates(view, &places.map(|at| format!("aliases.{at}.name")), name).await
+        self.add_used_templates(view, &places.map(|at| format!("aliases.{at}.name")), name)
     }
 
-    /// Also adds the rules that let others manage this user, and the shares that its holder can list and revoke.
+    /// Also adds the rules that let others manage this user.
     pub(super) async fn add_user(
         &mut self,
         view: &View,
         mount: &AuthName,
         name: &AuthName,
-        state: Entity,
     ) -> Result<(), AppError> {
-        self.add_login(view, mount, name, state).await?;
+        self.add_login(view, mount, name).await?;
         let path = format!("auth/{mount}/users/{name}");
         self.visit_policies(view, |found, policy| {
             if quotes_path(&policy.text, &path) {
                 found.add("management rule", &format_args!("in policy {}", policy.name));
             }
         })
-        .await?;
-        let login = format!("{mount}/{name}");
-        let now = meta::clock(&**view)?;
-        let rows = view.clone();
-        let scan = move || {
-            one_time::filter_map(&*rows, |row| {
-                let is_open_share = row.path.as_str() == one_time::SHARE_PATH && now < row.expires_at;
-                (is_open_share && row.created_by.as_str() == login).then_some(())
-            })
-        };
-        for () in tokio::task::spawn_blocking(scan).await.map_err(AppError::internal)?? {
-            self.count("unopened share");
-        }
-        Ok(())
+        .await
     }
 
     fn add_attachments(
@@ -165,23 +158,23 @@ impl References {
 
     /// Like [`References::add_templates`] for fields with this `value`, but only if a path already has secrets. Nothing else
     /// shows that a name without an entity was in use.
-    pub(super) async fn add_used_templates(
+    pub(super) fn add_used_templates(
         &mut self,
         view: &View,
         fields: &[String],
         value: &str,
     ) -> Result<(), AppError> {
         let placeholders = placeholders(fields);
-        self.visit_policies(view, |found, StoredPolicy { name, text, .. }| {
+        for policy in scan_table::<StoredPolicy>(&**view).small_pages() {
+            let StoredPolicy { name, text, .. } = policy?;
             for path in text.split('"').filter_map(|quoted| fill(quoted, &placeholders, value)) {
-                match has_secrets(&**view, &path) {
-                    Ok(true) => return found.add("personal path", &format_args!("in policy {name}")),
-                    Ok(false) => {}
-                    Err(_) => found.is_partial = true,
+                if has_secrets(&**view, &path)? {
+                    self.add("personal path", &format_args!("in policy {name}"));
+                    break;
                 }
             }
-        })
-        .await
+        }
+        Ok(())
     }
 }
 

@@ -4,6 +4,9 @@
 //! plaintext. Versions are staged in chunks. One final log entry creates the destination and, for a move, deletes the
 //! source. The leader purges unfinished copies.
 
+mod current;
+mod restrictions;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -20,6 +23,8 @@ use hyperion_vault_core::state::table::versions;
 use hyperion_vault_core::state::{Command, HISTORY_SINCE, Outcome, Refusal, preview};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::AssociatedData;
+
+pub use restrictions::{Renamed, check_restrictions};
 
 use super::change::changed_secret;
 use super::deletion::expected_secret;
@@ -96,8 +101,8 @@ impl Secrets {
     ///
     /// # Errors
     /// [`AppError::OtherVersion`] if the source does not stay at the expected version, or [`AppError::Conflict`] if the
-    /// destination exists or the source cannot be copied in its current state. [`AppError::Denied`] if the source has
-    /// deleted versions that the caller may not undelete.
+    /// destination exists, the source cannot be copied in its current state, or a move would lift a `deny`.
+    /// [`AppError::Denied`] if the source has deleted versions that the caller may not undelete.
     pub async fn relocate(
         &self,
         permits: &MoveCopyPermits,
@@ -114,7 +119,14 @@ impl Secrets {
         let _reserved = self.reserve_any_version(from).await?;
         // Lock only the source. Locking both names could deadlock with a request in the opposite direction.
         let _lock = KeyTimeout::begin().lock(&self.replica, from).await?;
-        let source = self.replica.check_state(|view| expected_secret(view, from, expected)).await?;
+        let look = |view: &View| {
+            let source = expected_secret(view, from, expected)?;
+            if deleted.is_some() {
+                check_restrictions(view, Renamed::Secret, from, to)?;
+            }
+            Ok(source)
+        };
+        let source = self.replica.check_state(look).await?;
         let id = self.envelopes.new_id();
         let may_undelete =
             permits.undelete.as_ref().is_some_and(|permit| permit.name_for(Operation::Restore) == Ok(from));

@@ -23,6 +23,17 @@ pub enum Holder<'a> {
     ServiceToken(&'a ServiceToken),
 }
 
+impl Holder<'_> {
+    pub(crate) fn created_at(&self) -> Timestamp {
+        match self {
+            Holder::Identity(identity) => identity.created_at,
+            Holder::Setting(row) => row.created_at,
+            Holder::Token(token) => token.created_at,
+            Holder::ServiceToken(token) => token.grant.created_at,
+        }
+    }
+}
+
 /// Decides which holders a message names, if it has room for only a few. Tokens always come last.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Order {

@@ -91,7 +91,7 @@ struct ShowGroup {
 
 /// Change a group's roles, policies or members.
 ///
-/// Changes apply to existing tokens immediately. Those to a group mapping (METHOD/NAME) apply at the next login.
+/// Changes apply to existing tokens immediately. What you add to a group mapping (METHOD/NAME) applies at the next login.
 /// Someone whom you remove from an external group joins it again at their next login, unless the provider drops them too.
 #[derive(Args)]
 #[command(after_help = "Examples:
@@ -140,11 +140,9 @@ pub(super) fn run(args: &GroupArgs) -> anyhow::Result<()> {
         GroupCommand::Delete(args) => {
             // With a short name, repeating the command could delete a second group.
             let group = admin.group_by_full_name(&args.name).await?;
-            admin.warn_of_lost_mfa(&group).await;
             Lost::group(&args.name).show_before_deletion(admin.client()).await;
-            let when = if group.is_group_mapping() { "at their next login" } else { "immediately" };
             args.confirmation
-                .remove(admin, &group, &format!("Its members will lose its roles and policies {when}."))
+                .remove(admin, &group, "Its members will lose its roles and policies immediately.")
                 .await
         }
     })

@@ -7,6 +7,7 @@ use clap::Args;
 use hyperion_vault_admin::{Body, Resource};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_core::user_password::check_length;
 use hyperion_vault_crypto::generate_from_alphabet;
 use hyperion_vault_platform::OsEntropy;
 use zeroize::Zeroizing;
@@ -34,7 +35,9 @@ impl PasswordSource {
     pub(super) fn read(&self) -> anyhow::Result<SecretText> {
         if !self.generate {
             let file = self.password_file.as_deref();
-            return value_input::read("Password", file, InputMode::Text, true, EMPTY_INPUT_HINT);
+            let password = value_input::read("Password", file, InputMode::Text, true, EMPTY_INPUT_HINT)?;
+            check_length(password.expose())?;
+            return Ok(password);
         }
         generate()
     }

@@ -1,12 +1,10 @@
 //! `secret cp` and `mv`.
 
 use std::collections::BTreeSet;
-use std::sync::Once;
 
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 use hyperion_vault_api::client::Client;
-use hyperion_vault_api::history::PutOptions;
 use hyperion_vault_core::full_path::FullPath;
 
 use super::precondition::Precondition;
@@ -14,15 +12,15 @@ use super::{layer_warning, omissions};
 use crate::failure::with_hint;
 use crate::output::{line, printable, report_error};
 
-/// Copy a secret or a folder, with all versions.
+/// Copy a secret or a folder.
 ///
 /// Values are re-encrypted on the server. Existing secrets are never overwritten. A name that ends in / is a folder.
-/// Whoever can read the copy can read its past versions too, so pass --no-history if the copy is for other people.
+/// A copy gets the current value, description, metadata and settings.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret cp shop/db shop/db-2
   hyperion-vault secret cp /secret/shop/db /payroll/db
-  hyperion-vault secret cp --no-history app/staging/ app/demo/
+  hyperion-vault secret cp --history app/staging/ archive/staging/
   hyperion-vault secret cp --no-clobber app/staging/ app/production/")]
 pub(super) struct CopyArgs {
     /// A secret or a folder
@@ -32,8 +30,11 @@ pub(super) struct CopyArgs {
     /// Skip existing secrets, for example to resume an interrupted copy
     #[arg(long, short = 'n')]
     no_clobber: bool,
-    /// Copy only the current value, description and metadata, into a secret that is not rotated
-    #[arg(long, conflicts_with = "if_version")]
+    /// Copy the past versions too. Whoever can read the copy can then read them
+    #[arg(long)]
+    history: bool,
+    /// Copy only the current version, which is the default
+    #[arg(long, conflicts_with = "history")]
     no_history: bool,
     #[command(flatten)]
     options: RelocateOptions,
@@ -68,7 +69,7 @@ struct RelocateOptions {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Operation {
     Copy,
-    CopyCurrent,
+    CopyWithHistory,
     Move,
 }
 
@@ -76,7 +77,7 @@ enum Operation {
 type Pairs = Vec<(String, String)>;
 
 pub(super) async fn copy(client: &Client, args: &CopyArgs) -> anyhow::Result<()> {
-    let operation = if args.no_history { Operation::CopyCurrent } else { Operation::Copy };
+    let operation = if args.history { Operation::CopyWithHistory } else { Operation::Copy };
     relocate(client, &args.from, &args.to, operation, args.no_clobber, &args.options).await
 }
 
@@ -96,6 +97,16 @@ async fn relocate(
     // A mount is a folder, with or without its slash.
     let to = &[at.root(), at.name()].concat();
     ensure!(!to.is_empty(), "the destination must not be empty");
+    if FullPath::is_full(from) && !FullPath::is_full(to) {
+        let source = client.locate(from).await.map_err(with_hint)?;
+        let meant = format!("/{to}");
+        // A forgotten slash would take the secret out of its mount, to other readers.
+        ensure!(
+            source.client().mount() == client.mount() || !meant.starts_with(source.root()),
+            "{to} is in another mount than {from}, so nothing was changed; write {meant} or {}",
+            FullPath::of(client.mount(), to)
+        );
+    }
     let listed = names(client, from.trim_end_matches('/')).await?;
     let Some(pairs) = folder_pairs(&listed, from, to) else {
         let to = destination_name(from, to);
@@ -111,7 +122,7 @@ async fn relocate(
         if *dry_run {
             ensure!(listed.contains(from), "{from} does not exist, or your token cannot list it");
             ensure!(!exists, "{to} already exists; nothing was changed");
-            return preview(operation, &[(from.to_owned(), to)]);
+            return preview(client, operation, &[(from.to_owned(), to)]).await;
         }
         let done = if operation == Operation::Move { "moved" } else { "copied" };
         let warning = omissions::hidden_folder(client, from, done).await;
@@ -140,7 +151,7 @@ async fn relocate(
         }
     }
     if *dry_run {
-        return preview(operation, &pairs);
+        return preview(client, operation, &pairs).await;
     }
     for (number, (from, to)) in pairs.iter().enumerate() {
         let progress = || format!("failed at {from} ({number} of {} done{hint})", pairs.len());
@@ -150,7 +161,8 @@ async fn relocate(
     line(&format!("{} {secrets}", if operation == Operation::Move { "moved" } else { "copied" }))
 }
 
-fn preview(operation: Operation, pairs: &[(String, String)]) -> anyhow::Result<()> {
+async fn preview(client: &Client, operation: Operation, pairs: &[(String, String)]) -> anyhow::Result<()> {
+    crate::protection::warn_of_relocation(client, pairs, operation == Operation::Move).await;
     let verb = if operation == Operation::Move { "move" } else { "copy" };
     pairs.iter().try_for_each(|(from, to)| line(&printable(&format!("{verb} {from} to {to}"))))?;
     line("nothing was changed")
@@ -162,34 +174,12 @@ async fn names(client: &Client, prefix: &str) -> anyhow::Result<BTreeSet<String>
 }
 
 async fn relocate_one(client: &Client, from: &str, to: &str, operation: Operation) -> anyhow::Result<()> {
-    match operation {
-        Operation::Copy => copy_with_history(client, from, to).await,
-        Operation::CopyCurrent => copy_current(client, from, to).await,
-        Operation::Move => client.move_secret(from, to).await.map(drop).map_err(with_hint),
-    }
-}
-
-async fn copy_with_history(client: &Client, from: &str, to: &str) -> anyhow::Result<()> {
-    static WARNED: Once = Once::new();
-    if client.copy_secret(from, to).await.map_err(with_hint)?.version > 1 {
-        WARNED.call_once(|| {
-            report_error(
-                "warning: past versions are copied too, and whoever can read the copy can read them; to leave them out, \
-                 delete the copy with --forever and copy again with --no-history",
-            );
-        });
-    }
-    Ok(())
-}
-
-async fn copy_current(client: &Client, from: &str, to: &str) -> anyhow::Result<()> {
-    let current = client.read_material(from, None).await.map_err(with_hint)?;
-    let mut options = PutOptions::default();
-    if let Some(listed) = super::find_secret(client, from).await? {
-        options.description = listed.metadata.description;
-        options.custom_metadata = Some(listed.custom_metadata).filter(|texts| !texts.is_empty());
-    }
-    client.create_material_from(from, to, &current.material, &options).await.map(drop).map_err(with_hint)
+    let done = match operation {
+        Operation::Copy => client.copy_current_version(from, to).await,
+        Operation::CopyWithHistory => client.copy_secret(from, to).await,
+        Operation::Move => client.move_secret(from, to).await,
+    };
+    done.map(drop).map_err(with_hint)
 }
 
 /// Maps a folder's secrets to their destinations. Returns `None` if `from` is a secret, or may be one that the token

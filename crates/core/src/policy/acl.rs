@@ -6,8 +6,11 @@
 //!
 //! Compilation is much slower than evaluation, so callers cache the compiled ACL.
 
+#[cfg(test)]
+mod additive_tests;
 mod ceiling;
 mod comparison;
+mod lifting;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -23,7 +26,7 @@ use super::rule_path::{RulePath, Wildcard};
 use super::template::{PathSource, TemplateValues};
 use super::{ADMIN_PATH, Denied, GrantInForce, Policy, Role, WrappingLimits};
 use crate::auth::KvMount;
-use crate::mount::{KvVersion, Mount};
+use crate::mount::{BUILT_IN_MOUNT, KvVersion, Mount};
 use crate::time::Seconds;
 
 static DENIED: Granted = Granted {
@@ -97,11 +100,10 @@ pub struct Acl {
     /// Permissions from the token's roles, excluding its policies. `None` if it has no role. It always has the
     /// version 2 paths of the built-in mount, which distinguish all actions.
     roles_only: Option<Box<Acl>>,
-    /// The token's policies without its roles. Present only if it has a role, and either a policy contains a `deny` or
-    /// the built-in mount has version 1.
-    policies_only: Option<Box<Acl>>,
-    /// The token's ACL without its temporary roles, if it has any. What that allows stays allowed, although a role's rule
-    /// overrides the less specific rules of policies.
+    /// The token's policies without its roles. What they allow stays allowed, and what they deny stays denied, even if a
+    /// role has a more specific rule. Absent if the token has no role, or the policies cannot matter where roles apply.
+    policies_only: Option<Arc<Acl>>,
+    /// The token's ACL without its temporary roles, if it has any. It tells which access is temporary.
     lasting: Option<Arc<Acl>>,
     /// The grants of those temporary roles. They decide nothing.
     grants: Vec<GrantInForce>,
@@ -122,7 +124,7 @@ impl Acl {
         Acl::compile(&[role], &[&Policy::built_in_default()])
     }
 
-    /// Combines roles and policies. Role rules are additive. A policy rule is merged with other rules for the same path
+    /// Combines roles and policies. Role rules only add. A policy rule is merged with other rules for the same path
     /// and overrides less specific ones. No role rule overrides a `deny`, but an admin role is equivalent to `root`.
     /// Templates are treated as for a token without an entity, and roles apply only in the built-in mount.
     #[must_use]
@@ -174,8 +176,13 @@ impl Acl {
             }
             has_deny |= granted.capabilities.denies();
         }
-        let policies_only = ((has_deny || built_in == KvVersion::V1) && !roles.is_empty())
-            .then(|| Box::new(Acl::compile_with(&[], mounts, policies, values)));
+        let shares_a_mount = |acl: &Acl| {
+            let mut paths = mounts.additional.iter().map(|mount| mount.path.as_str()).chain([BUILT_IN_MOUNT]);
+            paths.any(|path| acl.has_access_under(&format!("{path}/")))
+        };
+        let policies_only = (!roles.is_empty())
+            .then(|| Arc::new(Acl::compile_with(&[], mounts, policies, values)))
+            .filter(|acl| has_deny || built_in == KvVersion::V1 || shares_a_mount(acl));
         Acl { built_in, unresolved_denials, roles_only, policies_only, ..rules.compile() }
     }
 
@@ -250,16 +257,18 @@ impl Acl {
         let usable = |acl: &Acl| {
             let granted = acl.granted(path, None)?;
             let capabilities = granted.capabilities_with(self.wrap_ttl);
-            let unchecked = granted.constraints.as_ref().filter(|_| self.satisfied.as_deref() != Some(path));
+            let unchecked = granted.constraints.as_deref().filter(|constraints| {
+                self.satisfied.as_deref() != Some(path) || self.constraints(path) != Some(*constraints)
+            });
             Some(unchecked.map_or(capabilities, |constraints| capabilities.without(constraints.withheld())))
         };
-        Some(usable(self)?.union(self.lasting().and_then(usable).unwrap_or_default()))
+        Some(usable(self)?.union(self.policies_only().and_then(usable).unwrap_or_default()))
     }
 
     /// Returns the parameter constraints of the rule that applies to `path`.
     #[must_use]
     pub fn constraints(&self, path: &str) -> Option<&ParameterRules> {
-        self.own_constraints(path).or_else(|| self.lasting()?.own_constraints(path))
+        self.own_constraints(path).or_else(|| self.policies_only()?.own_constraints(path))
     }
 
     fn own_constraints(&self, path: &str) -> Option<&ParameterRules> {
@@ -280,7 +289,7 @@ impl Acl {
         match self.constraints(path).map(accepts) {
             None => Ok(self),
             Some(true) => Ok(Arc::new(Acl { satisfied: Some(canonical(path).into()), ..Acl::clone(&self) })),
-            // A temporary role may allow the request without the lasting rule.
+            // A role may allow the request without the policy's rule.
             Some(false) if self.own_constraints(path).is_none() => Ok(self),
             Some(false) => Err(Denied::OTHER),
         }
@@ -302,8 +311,7 @@ impl Acl {
     /// Whether any rule requires response wrapping.
     #[must_use]
     pub fn has_wrapping_limits(&self) -> bool {
-        let mut related = self.lasting.iter().chain(&self.ceiling);
-        self.has_wrapping_limits || related.any(|acl| acl.has_wrapping_limits())
+        self.has_wrapping_limits || self.ceiling.as_ref().is_some_and(|ceiling| ceiling.has_wrapping_limits())
     }
 
     /// Returns the limits of the rules that apply to `path`, grant something and require wrapping.
@@ -400,7 +408,7 @@ impl Acl {
             .chain(exact.map(|(_, capabilities)| capabilities))
             .chain(prefixes.map(|(_, capabilities)| capabilities))
             .chain(wildcards.map(|(_, capabilities)| capabilities));
-        let shadowed = self.lasting().and_then(|lasting| lasting.prefixes.longest(mount));
+        let shadowed = self.policies_only().and_then(|policies| policies.prefixes.longest(mount));
         self.is_root || granted.any(&predicate) || shadowed.is_some_and(|(_, granted)| predicate(granted))
     }
 
@@ -409,12 +417,16 @@ impl Acl {
         self.folder_rules(path).fold(CapabilitySet::default(), |all, rule| all.union(rule.capabilities))
     }
 
-    /// Returns the rule that applies with the temporary roles, and the one without them. A path with a trailing slash
-    /// also matches rules without one, at lower priority.
+    /// Like [`Acl::applying_rules`]. A path with a trailing slash also matches rules without one, at lower priority.
     fn folder_rules(&self, path: &str) -> impl Iterator<Item = Granted> + use<> {
         let path = canonical(path);
-        let granted = |acl: &Acl| acl.granted(&path, path.strip_suffix('/'));
-        granted(self).into_iter().chain(self.lasting().and_then(granted))
+        self.applying_rules(&path, path.strip_suffix('/'))
+    }
+
+    /// Returns the rule that applies with the roles, and the one without them. Either can allow a request.
+    fn applying_rules(&self, path: &str, alias: Option<&str>) -> impl Iterator<Item = Granted> + use<> {
+        let granted = |acl: &Acl| acl.granted(path, alias);
+        granted(self).into_iter().chain(self.policies_only().and_then(granted))
     }
 
     /// Returns the rule that applies to `path`, with the rule's own path. It is never one of the ceiling, because some

@@ -69,7 +69,9 @@ impl Acl {
     pub fn rules_for(&self, attempt: &Attempt) -> Vec<MatchedRule> {
         let mut found = Vec::new();
         for path in attempt.paths() {
-            found.extend(self.deciding_rule(&path).filter(|rule| !found.contains(rule)));
+            for acl in [self].into_iter().chain(self.policies_only()) {
+                found.extend(acl.deciding_rule(&path).filter(|rule| !found.contains(rule)));
+            }
         }
         found
     }

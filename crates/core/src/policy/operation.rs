@@ -182,7 +182,11 @@ impl Acl {
                     .is_none_or(|granted| granted.allows(CapabilitySet::of(&[Read, Update])));
                 has(Folder::Rotate, Update)
                     && !denied(Folder::Data)
-                    && (data_allows || self.role_allows_rotation(mount, name))
+                    && (data_allows
+                        || self.role_allows_rotation(mount, name)
+                        || self
+                            .policies_only()
+                            .is_some_and(|acl| acl.allows_versioned(mount, operation, name)))
             }
             Operation::Hide => may(Operation::Delete) && !denied(Folder::Data),
             Operation::Restore => may(Operation::UndeleteVersions) && !denied(Folder::Data),

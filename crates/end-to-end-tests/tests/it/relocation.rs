@@ -25,6 +25,12 @@ async fn relocate(vault: &Vault, path: &str, to: &str, status: u16) -> Value {
     vault.expect(Method::POST, &format!("/v1/secrets/{path}"), json!({"to": to}), status).await
 }
 
+async fn copy_with_history(vault: &Vault, from: &str, to: &str) {
+    vault
+        .expect(Method::POST, &format!("/v1/secrets/{from}/copy"), json!({"to": to, "history": true}), 200)
+        .await;
+}
+
 /// Returns the values of versions 1 to `versions`.
 async fn values(vault: &Vault, name: &str, versions: usize) -> Vec<String> {
     let mut values = Vec::new();
@@ -58,11 +64,15 @@ async fn copy_is_independent() {
     let login =
         json!({"name": "login", "kind": "automatic", "username": "app", "rotation_interval_secs": 3_600});
     let login = vault.expect(Method::POST, "/v1/secrets", login, 201).await;
-    relocate(&vault, "a/copy", "b", 200).await;
+    copy_with_history(&vault, "a", "b").await;
+    let current = relocate(&vault, "a/copy", "current", 200).await;
+    assert_eq!([&current["version"], &current["description"]], [&json!(1), &json!("d")]);
+    assert_eq!(values(&vault, "current", 1).await, ["2"]);
     vault.expect(Method::PUT, "/v1/secrets/a", json!({"value": "3"}), 200).await;
     assert_eq!(values(&vault, "b", 2).await, ["1", "2"]);
     assert_eq!(values(&vault, "a", 3).await, ["1", "2", "3"]);
-    relocate(&vault, "login/copy", "login-2", 200).await;
+    let copied = relocate(&vault, "login/copy", "login-2", 200).await;
+    assert_eq!([&copied["kind"], &copied["rotation_interval_secs"]], [&json!("automatic"), &json!(3_600)]);
     let copy = expect(vault.request(Method::GET, "/v1/secrets/login-2"), 200).await;
     assert_eq!([&copy["username"], &copy["password"]], [&login["username"], &login["password"]]);
     vault.expect(Method::POST, "/v1/secrets/login-2/rotate", Value::Null, 200).await;
@@ -150,7 +160,7 @@ async fn relocates_the_longest_history_during_writes() {
     }
     let relocations = async {
         relocate(&vault, "a/move", "b", 200).await;
-        relocate(&vault, "b/copy", "c", 200).await;
+        copy_with_history(&vault, "b", "c").await;
         vault.expect(Method::DELETE, "/v1/secrets/c?recoverable=true", Value::Null, 204).await;
         vault.expect(Method::POST, "/v1/secrets/c/undelete", json!({}), 200).await;
     };

@@ -1,8 +1,8 @@
 //! The wire types and media types that the endpoint table names.
 
 pub(super) use hyperion_vault_api::access::{
-    AccessAnswer, ChangePasswordRequest, PersonRequest, ProjectAccessListing, SetupReport, SetupRequest,
-    ShareInfo, SubjectListing,
+    AccessAnswer, ChangePasswordRequest, ListedShare, PersonRequest, ProjectAccessListing, SetupReport,
+    SetupRequest, SubjectListing,
 };
 pub(super) use hyperion_vault_api::access_requests::{
     AccessRequest, EndAccessRequest, NewAccessRequest, RequestDecision, RequestRule, RequestRuleChange,
@@ -17,8 +17,8 @@ pub(super) use hyperion_vault_api::browser_login::{RedeemLoginRequest, RedeemedL
 pub(super) use hyperion_vault_api::cluster::{AddNodeRequest, MemberAnswer, StepDownAnswer, TimeRewind};
 pub(super) use hyperion_vault_api::evidence::AccessEvidence;
 pub(super) use hyperion_vault_api::history::{
-    DeletedSecret, OpenShareRequest, OpenedShare, RelocateRequest, RollbackBody, ShareAnswer, ShareRequest,
-    UndeleteRequest, VersionEntry,
+    CopyRequest, DeletedSecret, OpenShareRequest, OpenedShare, RelocateRequest, RollbackBody, ShareAnswer,
+    ShareRequest, UndeleteRequest, VersionEntry,
 };
 pub(super) use hyperion_vault_api::import::ImportRequest;
 pub(super) use hyperion_vault_api::invitations::{InvitationRequest, IssuedInvitation};
@@ -49,8 +49,9 @@ pub(super) use hyperion_vault_api::problems::{
 };
 pub(super) use hyperion_vault_api::projects::{
     DeleteProjectRequest, EnvironmentRename, ProjectChange, ProjectInfo, ProjectOwnersRequest,
-    ProjectSettingsRequest, PutProjectRequest, RenameProjectRequest,
+    ProjectSettingsRequest, PutProjectRequest, RenameProjectRequest, UndeleteEnvironmentRequest,
 };
+pub(super) use hyperion_vault_api::protection::{ProtectionPlan, ProtectionRequest};
 pub(super) use hyperion_vault_api::roles::{CreateRoleBody, RoleDetails, SetPermissionsBody};
 pub(super) use hyperion_vault_api::row_keys::{ReplaceKeyRequest, RowKeys};
 pub(super) use hyperion_vault_api::secrets::{
@@ -63,3 +64,4 @@ pub(super) use hyperion_vault_api::tokens::{
 pub(super) use hyperion_vault_api::usage::{FreeUsageRequest, FreedUsage, UsageInfo};
 pub(super) use hyperion_vault_api::uses::UseReport;
 pub(super) use hyperion_vault_api::watch::{JSON_LINES_MEDIA_TYPE, WatchEvent, WatchProgress};
+pub(super) use hyperion_vault_api::written::WrittenSecret;

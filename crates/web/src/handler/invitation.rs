@@ -69,9 +69,6 @@ async fn accept(
     if password != form.text("repeated") {
         return Err(AppError::Invalid("the two passwords differ".to_owned()));
     }
-    if password.chars().count() < ChoosePassword::CHARS_MIN {
-        return Err(AppError::Invalid("this password is too short".to_owned()));
-    }
     call.audit.refine_action(Action::PasswordChange);
     call.audit.actor(&format!("{}/{}", user.mount(), user.name()));
     call.audit.detail("with an invitation");

@@ -7,7 +7,7 @@ use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::history::VersionState;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::{Action, Operation, Principal};
+use hyperion_vault_core::policy::{Operation, Principal};
 use hyperion_vault_core::secret::{Secret, SecretKind};
 use hyperion_vault_crypto::SecretPayload;
 use hyperion_vault_pipeline::Call;
@@ -58,8 +58,9 @@ async fn submit(ui: &WebUi, relocation: Relocation, call: &mut Call) -> HandlerR
         let destination = ui.locate_destination(&user, input)?;
         let is_folder = FullPath::is_full(input) && (destination.name.is_empty() || input.ends_with('/'));
         let to = destination.secret(if is_folder { folder_and_name(from.as_str()).1 } else { "" })?;
-        if relocation == Relocation::Copy && form.button("current").is_some() {
-            ui.copy_current((&user, &from), (&destination.user, &to), call).await?;
+        if relocation == Relocation::Copy && form.button("history").is_none() {
+            let permits = authorize((&user, &from), (&destination.user, &to), relocation, call)?;
+            ui.secrets.copy_current(&permits, None, &mut call.audit).await?;
         } else {
             ui.relocate((&user, &from), (&destination.user, &to), relocation, call).await?;
         }
@@ -100,6 +101,21 @@ async fn show(
     render_view(status, &relocate, render_mode(&call.headers))
 }
 
+/// Requires read access to the source, since the user may be able to read the destination.
+fn authorize(
+    (user, from): (&User, &SecretName),
+    (at_destination, to): (&User, &SecretName),
+    relocation: Relocation,
+    call: &mut Call,
+) -> Result<MoveCopyPermits, HandlerError> {
+    user.is_read_address_allowed(call)?;
+    let source = &user.principal;
+    let destination = &at_destination.principal;
+    call.audit.set_mount(source.mount.additional_path());
+    call.audit.set_secrets_in([(&source.mount, from), (&destination.mount, to)]);
+    Ok(MoveCopyPermits::authorize((source, from), (destination, to), relocation == Relocation::Move)?)
+}
+
 fn as_new_value(payload: SecretPayload) -> Result<NewSecretValue, AppError> {
     Ok(match payload {
         SecretPayload::Opaque(value) => NewSecretValue::Opaque(Some(value)),
@@ -135,7 +151,9 @@ impl WebUi {
             && call.is_read_address_allowed()
             && user.may(Operation::Read, name)
             && self.may_create_somewhere(user)
-            && (user.may(Operation::Restore, name) || has_no_deleted_version())
+            && (relocation == Relocation::Copy
+                || user.may(Operation::Restore, name)
+                || has_no_deleted_version())
     }
 
     fn may_create_somewhere(&self, user: &User) -> bool {
@@ -151,13 +169,8 @@ impl WebUi {
         (at_destination, to): (&User, &SecretName),
         call: &mut Call,
     ) -> Result<(), HandlerError> {
-        user.is_read_address_allowed(call)?;
-        let source = &user.principal;
-        let destination = &at_destination.principal;
-        call.audit.set_mount(source.mount.additional_path());
-        call.audit.set_secrets_in([(&source.mount, from), (&destination.mount, to)]);
-        let read = source.authorize(Action::Read, from)?;
-        let create = destination.authorize_all(&[Operation::Create], to)?;
+        let MoveCopyPermits { read, create, .. } =
+            authorize((user, from), (at_destination, to), Relocation::Copy, call)?;
         let opened = self.secrets.read_batch(vec![read]).await?.into_iter().flatten().next();
         let opened = opened.ok_or_else(|| AppError::Conflict(format!("{from} has no current value")))?;
         let value = as_new_value(opened.payload)?;
@@ -169,22 +182,15 @@ impl WebUi {
         Ok(())
     }
 
-    /// Moves or copies a secret. Requires read access to the source, since the user may be able to read the
-    /// destination.
+    /// Moves or copies a secret with its history.
     pub(super) async fn relocate(
         &self,
-        (user, from): (&User, &SecretName),
-        (at_destination, to): (&User, &SecretName),
+        from: (&User, &SecretName),
+        to: (&User, &SecretName),
         relocation: Relocation,
         call: &mut Call,
     ) -> Result<(), HandlerError> {
-        user.is_read_address_allowed(call)?;
-        let source = &user.principal;
-        let destination = &at_destination.principal;
-        call.audit.set_mount(source.mount.additional_path());
-        call.audit.set_secrets_in([(&source.mount, from), (&destination.mount, to)]);
-        let permits =
-            MoveCopyPermits::authorize((source, from), (destination, to), relocation == Relocation::Move)?;
+        let permits = authorize(from, to, relocation, call)?;
         self.secrets.relocate(&permits, None, &mut call.audit).await?;
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! View models for accepting an invitation.
 
 use askama::Template;
+use hyperion_vault_core::user_password::PASSWORD_CHARS_MIN;
 
 use super::Plaintext;
 use crate::filters;
@@ -25,8 +26,7 @@ pub struct ChoosePassword {
 }
 
 impl ChoosePassword {
-    /// The minimum of NIST SP 800-63B for a password that is one of two factors.
-    pub(crate) const CHARS_MIN: usize = 8;
+    const CHARS_MIN: usize = PASSWORD_CHARS_MIN;
 }
 
 impl View for Invitation {

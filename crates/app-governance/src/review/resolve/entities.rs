@@ -87,15 +87,16 @@ impl AccessReview {
     }
 
     pub(super) fn holders_of_entities(&self, who: &str, named: Named) -> Result<Vec<Subject>, AppError> {
-        let Candidates { mut people, entity, machines, .. } = self.candidates(who, named)?;
+        let Candidates { mut people, entity, mut machines, .. } = self.candidates(who, named)?;
         // An account that has never logged in has no entity, so it matters only if its name was reused.
         people.retain(|person| person.id.is_some() || person.account.is_none() || person.exact.is_some());
-        people.extend(entity.into_iter().chain(machines));
         if people.is_empty() {
-            return Err(AppError::missing(format!(
-                "there is no person {who:?}; someone who uses single sign-on or LDAP must log in once first"
-            )));
+            machines.extend(entity);
+            return Err(AppError::missing(advice(&machines).unwrap_or_else(|| {
+                format!("there is no person {who:?}; someone who uses single sign-on or LDAP must log in once first")
+            })));
         }
+        people.extend(entity);
         Ok(people)
     }
 

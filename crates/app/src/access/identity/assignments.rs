@@ -98,8 +98,12 @@ impl Assignments<'_> {
         let key = UniqueKey::AliasName { mount_accessor: &mount.api_accessor(), name };
         match self.reader.find(IdentityKind::Entity, key)? {
             Some(old) => Ok(old.into()),
-            None => Ok(Revised { old: None, new: self.with_alias(IdentityKind::Entity, mount, name)? }),
+            None => self.new_entity(mount, name),
         }
+    }
+
+    pub(crate) fn new_entity(&self, mount: &AuthMount, name: &str) -> Result<Revised, AppError> {
+        Ok(Revised { old: None, new: self.with_alias(IdentityKind::Entity, mount, name)? })
     }
 
     /// Returns the group of this name, or a new internal one.

@@ -129,6 +129,15 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
+    /// Removes a record that no other takes over.
+    pub(super) fn delete(&mut self, old: &StoredIdentity) -> Result<(), AppError> {
+        self.remove(old)?;
+        if self.reader.grants.is_authentic(old)? {
+            self.keep_enforcements(&old.identity)?;
+        }
+        Ok(())
+    }
+
     /// Refuses to remove an entity with an unacknowledged emergency, unless another entity takes that over.
     pub(super) fn keep_emergencies(&self) -> Result<(), AppError> {
         let kept = || self.change.new.iter().flat_map(|new| new.identity.access_requests());

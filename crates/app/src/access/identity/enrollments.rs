@@ -1,4 +1,5 @@
-//! Keeps a password from enrolling a new second factor after its alias is separated from the old one.
+//! Keeps changes of identities from weakening login MFA. Above all, a password must not enroll a new second factor after
+//! its alias is separated from the old one.
 
 use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::identity::{Alias, Identity, IdentityKind};
@@ -38,6 +39,18 @@ impl Draft<'_> {
                     self.put(None, successor)?;
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// Refuses to delete a group that an enforcement names, or such an entity that can still log in.
+    pub(super) fn keep_enforcements(&self, deleted: &Identity) -> Result<(), AppError> {
+        let mut has_logins = deleted.kind == IdentityKind::Group;
+        for alias in &deleted.aliases {
+            has_logins = has_logins || self.can_log_in(alias)?;
+        }
+        if has_logins {
+            Config::load(self.reader.view, self.reader.grants)?.check_not_named(deleted)?;
         }
         Ok(())
     }

@@ -30,7 +30,7 @@ use crate::access::tokens::new_token;
 use crate::cluster_settings::auth_name;
 use crate::error::AppError;
 use crate::ports::View;
-use crate::reused_names::Name;
+use crate::reused_names::{Name, check_personal_paths};
 use crate::secrets::shares::{NewShare, Share, Shares};
 use crate::state::replica::request;
 
@@ -127,12 +127,6 @@ impl Logins {
         if is_new_method {
             Name::AuthMount(mount.clone()).announce_taken(&self.replica, audit).await;
         }
-        // An owner's invitee has no policy with a personal path.
-        if matches!(inviter(&self.replica.view()), Ok(Inviter::Operator(_))) {
-            Name::Invitee { mount: mount.clone(), name: name.clone() }
-                .announce_taken(&self.replica, audit)
-                .await;
-        }
         Ok(Invited { name: name.to_string(), share })
     }
 }
@@ -194,9 +188,20 @@ impl<'a> Invitation<'a> {
         let mount = self.mount(view, inviter, &mut commands)?;
         let reader = IdentityReader::new(view, grants);
         let assignments = Assignments { reader, entropy: &**entropy, now: replica.now(view)? };
-        let entity = assignments.entity_at(&mount, name.as_str())?;
+        let mut notices = Vec::new();
+        // An owner gets no name that was in use, and their invitee no policy with a personal path.
+        let entity = if pending.is_none() && matches!(inviter, Inviter::Operator(_)) {
+            check_personal_paths(view, self.caller, (path, &mount), name)?;
+            if let Some(freed) = assignments.free_username(self.caller, (path, &mount), name)? {
+                commands.push(freed.command);
+                notices.push(freed.notice);
+            }
+            assignments.new_entity(&mount, name.as_str())?
+        } else {
+            assignments.entity_at(&mount, name.as_str())?
+        };
         let group = assignments.group_named(INVITED)?;
-        let mut plan = Plan { pending, entity, group, commands, notices: Vec::new() };
+        let mut plan = Plan { pending, entity, group, commands, notices };
         let token = self.grant(reader, inviter, &mut plan)?;
         self.require_second_factor(view, inviter, &mut plan)?;
         let user = ClusterSetting::User(User { password_hash: digest.clone(), token, fallback: None });

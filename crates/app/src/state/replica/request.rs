@@ -17,6 +17,7 @@ use hyperion_vault_core::usage::Owner;
 use tokio::time::Instant;
 
 use crate::error::AppError;
+use crate::state::revision::ABSENT;
 
 tokio::task_local! {
     static REQUEST: RefCell<Request>;
@@ -106,6 +107,11 @@ pub(crate) fn set_seen_revision(revision: String) {
 /// Makes the request's next write of a cluster setting, entity or group conditional on its revision.
 pub fn expect_revision(revision: Option<String>) {
     with(|request| request.expected_revision = revision);
+}
+
+/// Whether the request's next write may only create its record.
+pub(crate) fn expects_absence() -> bool {
+    with(|request| request.expected_revision.as_deref() == Some(ABSENT)).unwrap_or(false)
 }
 
 pub(crate) fn take_expected_revision() -> Option<String> {

@@ -8,7 +8,9 @@ impl Acl {
     /// Returns an ACL that allows only what both allow. `ceiling` must be this ACL with further policies.
     #[must_use]
     pub fn limited_by(&self, ceiling: Arc<Acl>) -> Acl {
-        Acl { ceiling: Some(ceiling), is_admin: OnceLock::new(), ..self.clone() }
+        let limit = ceiling.policies_only.as_ref().unwrap_or(&ceiling);
+        let policies_only = self.policies_only().map(|own| Arc::new(own.limited_by(Arc::clone(limit))));
+        Acl { ceiling: Some(ceiling), policies_only, is_admin: OnceLock::new(), ..self.clone() }
     }
 
     /// Like [`Acl::rule`], for a check that passes if no rule matches. The result must not grant anything.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Acl, Capability, Granted};
 
 /// Stands for any text that no rule names. Rules cannot contain control characters.
-const OTHER: &str = "\u{1}";
+pub(super) const OTHER: &str = "\u{1}";
 
 impl Acl {
     /// Whether this ACL, which has only rules of `former`, may allow a request that `former` refuses.
@@ -52,23 +52,16 @@ impl Acl {
     #[must_use]
     pub fn may_permit(&self, path: &str, capability: Capability) -> bool {
         self.is_root
-            || self.granted(path, None).is_some_and(|rule| rule.capabilities.allows(capability.into()))
-            || self.lasting().is_some_and(|lasting| lasting.may_permit(path, capability))
+            || self.applying_rules(path, None).any(|rule| rule.capabilities.allows(capability.into()))
     }
 
-    fn patterns(&self) -> Vec<String> {
+    pub(super) fn patterns(&self) -> Vec<String> {
         if self.is_root { vec!["*".to_owned()] } else { self.rules().into_keys().collect() }
     }
 
     fn exceeds_at(&self, former: &Acl, path: &str) -> bool {
-        let Some(new) = self.granted(path, None).filter(|new| new.capabilities.allows_any()) else {
-            return false;
-        };
-        former.granted(path, None).is_none_or(|old| {
-            !old.capabilities.allows(new.capabilities)
-                || (old.constraints.is_some() && old.constraints != new.constraints)
-                || old.wrapping.intersection(new.wrapping) != new.wrapping
-        })
+        let old = Vec::from_iter(former.applying_rules(path, None));
+        self.applying_rules(path, None).any(|new| new.exceeds(&old))
     }
 
     fn rules(&self) -> BTreeMap<String, &Granted> {
@@ -79,8 +72,22 @@ impl Acl {
     }
 }
 
+impl Granted {
+    /// Whether this rule allows a request that none of `former` allows.
+    pub(super) fn exceeds(&self, former: &[Granted]) -> bool {
+        let covers = |old: &Granted, capability: Capability| {
+            old.capabilities.allows(capability.into())
+                && (old.constraints.is_none() || old.constraints == self.constraints)
+                && old.wrapping.intersection(self.wrapping) == self.wrapping
+        };
+        Capability::ALL.into_iter().any(|(capability, _)| {
+            self.capabilities.allows(capability.into()) && !former.iter().any(|old| covers(old, capability))
+        })
+    }
+}
+
 /// Returns a path that matches both patterns, if any does, and as few other rules as possible.
-fn common_path(one: &str, other: &str) -> String {
+pub(super) fn common_path(one: &str, other: &str) -> String {
     let one = Vec::from_iter(one.split('/'));
     let other = Vec::from_iter(other.split('/'));
     let specificity =

@@ -104,8 +104,14 @@ async fn lists_the_passwords_that_they_set_and_what_was_made_with_them() {
         .await;
     }
     let changed = log_in(&vault, "userpass/login/changed", json!({"password": "p"})).await;
-    post_as(&vault, &changed, "account/password", json!({"current_password": "p", "new_password": "q"}), 204)
-        .await;
+    post_as(
+        &vault,
+        &changed,
+        "account/password",
+        json!({"current_password": "p", "new_password": "long enough"}),
+        204,
+    )
+    .await;
     issue(&vault, &changed, "spare").await;
     post_as(&vault, &changed, "auth/token/revoke-self", json!({}), 204).await;
     post(&vault, "auth/userpass/users/kept", json!({"token_ttl": "1h"})).await;

@@ -39,7 +39,8 @@ impl Office {
     async fn show_edited_copy(&self, folder: &str) {
         let copy = format!("{folder}/copy");
         self.write(&format!("{folder}/source"), KNOWN, "original").await;
-        post(&self.vault, &format!("secrets/{folder}/source/copy"), json!({"to": copy})).await;
+        post(&self.vault, &format!("secrets/{folder}/source/copy"), json!({"to": copy, "history": true}))
+            .await;
         self.write(&copy, KNOWN, "edited").await;
         self.show_ada(&copy).await;
     }
@@ -250,7 +251,7 @@ async fn a_version_that_is_written_again_after_a_restore_is_not_the_one_they_saw
     for name in ["source", "rolled-back"] {
         office.write(name, KNOWN, "original").await;
     }
-    post(&office.vault, "secrets/source/copy", json!({"to": "copy"})).await;
+    post(&office.vault, "secrets/source/copy", json!({"to": "copy", "history": true})).await;
     let file = backup(&office.vault).await;
     let edited = ["copy", "rolled-back"];
     for name in edited {
@@ -270,7 +271,7 @@ async fn a_version_that_is_written_again_after_a_restore_is_not_the_one_they_saw
 async fn a_version_that_is_still_stored_clears_its_source_even_after_a_restore() {
     let office = Office::open().await;
     office.write("source", "unknown", "original").await;
-    post(&office.vault, "secrets/source/copy", json!({"to": "copy"})).await;
+    post(&office.vault, "secrets/source/copy", json!({"to": "copy", "history": true})).await;
     office.write("copy", KNOWN, "edited").await;
     post(&office.vault, "secret/destroy/copy", json!({"versions": [1]})).await;
     office.show_ada("copy").await;

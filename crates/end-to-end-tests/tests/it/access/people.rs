@@ -86,7 +86,7 @@ async fn offboarding_suspects_the_source_of_a_deleted_copy() {
     let copies = ["deleted", "recreated", "displaced"];
     for copy in copies {
         write(&format!("sources/{copy}"), "original").await;
-        post(&vault, &format!("secrets/sources/{copy}/copy"), json!({"to": copy})).await;
+        post(&vault, &format!("secrets/sources/{copy}/copy"), json!({"to": copy, "history": true})).await;
         write(copy, "edited").await;
         assert_eq!(status(&vault, &ada, &format!("secrets/{copy}")).await, 200);
         delete(copy).await;
@@ -98,7 +98,7 @@ async fn offboarding_suspects_the_source_of_a_deleted_copy() {
     put_secret(&vault, "old").await;
     assert_eq!(status(&vault, &ada, "secrets/old").await, 200);
     vault.expect(Method::PUT, "/v1/secrets/old", json!({"value": "w"}), 200).await;
-    post(&vault, "secrets/old/copy", json!({"to": "new"})).await;
+    post(&vault, "secrets/old/copy", json!({"to": "new", "history": true})).await;
     delete("old").await;
 
     let report = post(&vault, "admin/people/offboard", json!({"name": "ada"})).await;
@@ -132,7 +132,9 @@ async fn users_manage_only_their_own_password_and_shares() {
         user(&vault, "ada", json!({"token_no_default_policy": true})).await,
         user(&vault, "grace", json!({})).await,
     );
-    for (current, new, status) in [("wrong", "second", 403), ("first", "", 400), ("first", "second", 204)] {
+    for (current, new, status) in
+        [("wrong", "second one", 403), ("first", "second", 400), ("first", "second one", 204)]
+    {
         post_as(
             &vault,
             &ada,
@@ -145,7 +147,7 @@ async fn users_manage_only_their_own_password_and_shares() {
     log_in(&vault, "userpass/login/grace", json!({"password": "first"})).await;
     let code = post_as(&vault, &ada, "shares", json!({"value": "v"}), 201).await["code"].take();
 
-    let ada = log_in(&vault, "userpass/login/ada", json!({"password": "second"})).await;
+    let ada = log_in(&vault, "userpass/login/ada", json!({"password": "second one"})).await;
     let shares = get(&vault, "shares").await;
     assert_eq!(texts(&shares, "/created_by"), ["userpass/ada"]);
     let path = format!("/v1/shares/{}", shares[0]["id"].as_str().unwrap());

@@ -29,10 +29,9 @@ async fn warns_vaults_cli_in_the_body() {
         let request = request.header("x-vault-request", "true").header("user-agent", "Go-http-client/1.1");
         request.json(&json!({"password": "new"}))
     };
-    for method in [Method::DELETE, Method::POST] {
-        let warnings = expect(from_cli(method, "bob"), 200).await["warnings"].to_string();
-        assert!(warnings.contains("inherit") && warnings.contains("payroll"), "{warnings}");
-    }
+    assert_eq!(notice(from_cli(Method::DELETE, "bob"), 204).await, "");
+    let warnings = expect(from_cli(Method::POST, "bob"), 200).await["warnings"].to_string();
+    assert!(warnings.contains("inherit") && warnings.contains("payroll"), "{warnings}");
     assert_eq!(notice(from_cli(Method::POST, "eve"), 204).await, "");
 }
 
@@ -62,12 +61,9 @@ async fn announces_each_kind_of_name_and_keeps_the_status() {
         ["kv/*", "keys/*", "auth/apps/role/ci/secret-id", "identity/group/name/ops", "sys/policies/acl/own"];
     let policy = paths.map(|path| format!(r#"path "{path}" {{ capabilities = ["create", "update"] }}"#));
     let policy = json!({"policy": policy.join("\n")});
-    let role = json!({"name": "shop", "permissions": []});
-    post(&vault, "roles", role.clone()).await;
     let ada = user(&vault, "ada", json!({})).await;
     let id = get_as(&vault, &ada, "auth/token/lookup-self").await["data"]["entity_id"].take();
-    let group =
-        json!({"name": "staff", "roles": "shop", "policies": ["old", "own"], "member_entity_ids": [id]});
+    let group = json!({"name": "staff", "policies": ["old", "own"], "member_entity_ids": [id]});
     post(&vault, "identity/group", group).await;
 
     assert_eq!(
@@ -76,12 +72,9 @@ async fn announces_each_kind_of_name_and_keeps_the_status() {
     );
     let delegated = vault.request(Method::POST, "/v1/sys/policies/acl/own").bearer_auth(&ada).json(&policy);
     assert!(notice(delegated, 204).await.ends_with(": 1 group"));
-    for path in ["sys/policies/acl/own", "roles/shop", "auth/userpass/users/ada"] {
-        let found = notice(vault.admin(Method::DELETE, &format!("/v1/{path}")), 204).await;
-        assert!(found.ends_with(": group staff"), "{path}: {found}");
-    }
+    assert!(delete(&vault, "sys/policies/acl/own").await.ends_with(": group staff"));
+    delete(&vault, "auth/userpass/users/ada").await;
     for (path, body, status, expected) in [
-        ("roles", role, 201, "group staff"),
         ("auth/userpass/users/ada", json!({"password": "p"}), 204, "group staff"),
         ("auth/userpass/users/ada", json!({"token_ttl": 60}), 204, ""),
         ("sys/policies/acl/old", policy, 204, ""),
@@ -112,7 +105,7 @@ async fn delete(vault: &Vault, path: &str) -> String {
 
 /// Regression test: a new user owned the projects of a deleted namesake, and nothing said so.
 #[tokio::test]
-async fn lists_everything_that_a_new_user_inherits_and_how_to_avoid_it() {
+async fn lists_everything_that_a_user_inherits_through_the_vault_api() {
     let vault = with_userpass().await;
     let ada = user(&vault, "ada", json!({})).await;
     let id = get_as(&vault, &ada, "auth/token/lookup-self").await["data"]["entity_id"].take();
@@ -130,18 +123,12 @@ async fn lists_everything_that_a_new_user_inherits_and_how_to_avoid_it() {
     post(&vault, &format!("{SHOP}/temporary-access"), brief).await;
     let token = json!({"name": "web", "environment": "prod", "level": "read"});
     post_as(&vault, &ada, &format!("{SHOP}/tokens"), token, 201).await;
-    post_as(&vault, &ada, "shares", json!({"value": "v"}), 201).await;
     let policy = r#"path "auth/userpass/users/ada/password" { capabilities = ["update"] }"#;
     post(&vault, "sys/policies/acl/buddy", json!({"policy": policy})).await;
 
     let list = "owned project shop, group oncall, temporary role shop-dev-read, role shop-prod-read, \
-                project credential web, management rule in policy buddy, 1 unopened share";
-    assert_eq!(
-        delete(&vault, "auth/userpass/users/ada").await,
-        format!("a new user named ada would inherit: {list}")
-    );
-    let refusal = post_as(&vault, ADMIN, "admin/people/invite", json!({"name": "ada"}), 400).await;
-    assert!(refusal.to_string().contains("would inherit"), "{refusal}");
+                project credential web, management rule in policy buddy";
+    delete(&vault, "auth/userpass/users/ada").await;
     let alias = get(&vault, &format!("identity/entity/id/{}", id.as_str().unwrap())).await;
     let alias = format!("identity/entity-alias/id/{}", alias["data"]["aliases"][0]["id"].as_str().unwrap());
     assert_eq!(
@@ -181,10 +168,9 @@ async fn announces_a_personal_folder_that_has_outlived_its_entity() {
 
     assert_eq!(create_user(&vault, "ada").await, "");
     assert_eq!(create_user(&vault, "adam").await, inherits("user adam", "home"));
-    for (name, expected) in [("eve", inherits("user eve", "home")), ("ivy", String::new())] {
-        let invitation = vault.admin(Method::POST, "/v1/admin/people/invite").json(&json!({"name": name}));
-        assert_eq!(notice(invitation, 201).await, expected);
-    }
+    let refusal = post_as(&vault, ADMIN, "admin/people/invite", json!({"name": "eve"}), 409).await;
+    assert!(refusal.to_string().contains("personal path in policy home"), "{refusal}");
+    post_as(&vault, ADMIN, "admin/people/invite", json!({"name": "ivy"}), 201).await;
     for (name, expected) in [("adam", json!([inherits("entity adam", "notes")])), ("ada", Value::Null)] {
         assert_eq!(post(&vault, "identity/entity", json!({"name": name})).await["warnings"], expected);
     }

@@ -275,7 +275,10 @@ pub(super) const CASES: &[Case] = &[
         access_check: None,
     },
     Case {
-        requests: &[r#"POST /v1/secrets/app/db/copy {"to":"lab/db"}"#, "POST /ui/copy/app/db to=lab/db"],
+        requests: &[
+            r#"POST /v1/secrets/app/db/copy {"to":"lab/db","history":true}"#,
+            "POST /ui/copy/app/db to=lab/db&history=",
+        ],
         state: State::VersionDeleted,
         effect: Effect::Changes,
         is_allowed: |can| {

@@ -72,7 +72,8 @@ impl Values {
         let name = any_name(rng);
         let (line, body) = match rng.usize(..9) {
             0 => (format!("POST secrets/{name}/move"), json!({"to": any_name(rng)})),
-            1 | 2 => (format!("POST secrets/{name}/copy"), json!({"to": any_name(rng)})),
+            1 => (format!("POST secrets/{name}/copy"), json!({"to": any_name(rng)})),
+            2 => (format!("POST secrets/{name}/copy"), json!({"to": any_name(rng), "history": true})),
             3 => (format!("POST secrets/{name}/rollback"), json!({"version": 1})),
             4 => (format!("DELETE secrets/{name}?recoverable={}", rng.bool()), NONE),
             5 => (format!("POST secrets/{name}/undelete"), json!({})),

@@ -26,7 +26,7 @@ async fn concurrent_attempts_at_all_nodes_get_one_result() {
         ),
         ("PUT secrets/a", json!({"value": "2", "custom_metadata": {"owner": "ops"}}), 200),
         ("POST secrets/a/rollback", json!({"version": 1}), 200),
-        ("POST secrets/a/copy", json!({"to": "b"}), 200),
+        ("POST secrets/a/copy", json!({"to": "b", "history": true}), 200),
         ("POST secrets/b/move", json!({"to": "c"}), 200),
         ("DELETE secrets/c?recoverable=true", Value::Null, 204),
         ("POST secrets/c/undelete", json!({}), 200),

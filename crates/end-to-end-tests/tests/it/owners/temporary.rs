@@ -125,7 +125,7 @@ async fn it_neither_shortens_nor_becomes_lasting_access() {
     assert!(alan.expect(&format!("POST /v1/secrets {secret}"), 403).await.contains("temporary access"));
 
     company.admin.json("DELETE /v1/roles/shop-prod-read").await;
-    company.post("roles", json!({"name": "shop-prod-read", "is_admin": true})).await;
+    company.admin.expect(r#"POST /v1/roles {"name":"shop-prod-read","is_admin":true}"#, 409).await;
     alan.expect("GET /v1/roles", 403).await;
     alan.expect(READ, 403).await;
     ada.expect(&lend("alan", "read", 60), 409).await;

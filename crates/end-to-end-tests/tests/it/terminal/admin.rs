@@ -33,6 +33,7 @@ mod requests;
 mod resolver;
 mod routes;
 mod secret_restore;
+mod side_effects;
 mod temporary;
 mod totp;
 mod transit;

@@ -32,13 +32,13 @@ async fn an_older_tab_undoes_no_change() {
     older
         .open(user)
         .await
-        .press("save", &[("name", "ada"), ("password", "first")])
+        .press("save", &[("name", "ada"), ("password", "first one")])
         .await
         .shows("userpass/ada");
     newer
         .open(user)
         .await
-        .press("save", &[("name", "Ada"), ("password", "other")])
+        .press("save", &[("name", "Ada"), ("password", "other one")])
         .await
         .expect(400, "already exists");
     older.api.json(&format!(r#"POST {path} {{"token_roles":"shop","token_num_uses":9}}"#)).await;
@@ -51,7 +51,7 @@ async fn an_older_tab_undoes_no_change() {
         [&ada["token_ttl"], &ada["token_num_uses"], &ada["token_roles"]],
         [&json!(900), &json!(9), &json!(null)]
     );
-    older.api.json(r#"POST /v1/auth/userpass/login/ada {"password":"first"}"#).await;
+    older.api.json(r#"POST /v1/auth/userpass/login/ada {"password":"first one"}"#).await;
 }
 
 #[tokio::test]
@@ -107,7 +107,7 @@ async fn manages_groups_auth_methods_and_mounts() {
 async fn rejected_forms_and_comparisons_hide_nothing() {
     let vault = Vault::start(&[]);
     let mut tab = Tab::admin(&vault).await;
-    let fields = [("name", "ada"), ("password", "first"), ("addresses", "invalid")];
+    let fields = [("name", "ada"), ("password", "first one"), ("addresses", "invalid")];
     tab.open("/ui/auth-entry?method=userpass")
         .await
         .press("save", &fields)

@@ -74,7 +74,7 @@ async fn first_week() {
     browser.click("New user");
     browser.wait_for_text("Roles");
     browser.click("shop");
-    browser.submit(&[("name", "grace"), ("password", "first")], "Create", "grace saved");
+    browser.submit(&[("name", "grace"), ("password", "first one")], "Create", "grace saved");
     browser.open(&page("access?show=machines"));
     browser.click("Set up GitHub Actions");
     let issuer = github.serve();
@@ -88,11 +88,11 @@ async fn first_week() {
 
     browser.sign_in_with("Continue with single sign-on", &[]);
     browser.wait_for_text("oidc/ada");
-    browser.sign_in_with("Username", &[("#username", "grace"), ("#password", "first")]);
+    browser.sign_in_with("Username", &[("#username", "grace"), ("#password", "first one")]);
     browser.click("Change password");
-    browser.fill("#current_password", "first");
-    browser.fill("#new_password", "her own");
-    browser.fill("#repeated_password", "her own");
+    browser.fill("#current_password", "first one");
+    browser.fill("#new_password", "her very own");
+    browser.fill("#repeated_password", "her very own");
     browser.press("Enter");
     browser.wait_for_text("Password saved");
     browser.open(&page("secrets/shop/db"));
@@ -120,7 +120,7 @@ async fn first_week() {
     browser.confirm("Revoke and rotate", "Steps taken");
     assert!(!database.can_log_in("app", known.as_str().unwrap()));
     assert_eq!(
-        post_json(&vault, "/v1/auth/userpass/login/grace", json!({"password": "her own"})).await.0,
+        post_json(&vault, "/v1/auth/userpass/login/grace", json!({"password": "her very own"})).await.0,
         403
     );
 }

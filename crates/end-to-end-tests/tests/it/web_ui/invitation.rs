@@ -109,7 +109,7 @@ async fn colleague_enrolls_and_reads_only_development() {
 
     assert_eq!(submit(&vault, &link, Some("another-password")).await, 404);
     cli(&vault, "user delete ada --yes", 0, "deleted");
-    cli(&vault, "user invite ada", 1, "of an earlier person");
+    cli(&vault, "user invite ada", 0, "an earlier person");
     let logs = vault.log() + &fs::read_to_string(vault.audit_path()).unwrap();
     assert!(
         logs.contains("with an invitation") && !logs.contains(code_of(&link)) && !logs.contains(PASSWORD)
@@ -165,8 +165,14 @@ async fn sets_one_password_of_one_new_user() {
         tokio::join!(submit(&vault, &link, Some(PASSWORD)), submit(&vault, &link, Some("another-password")));
     assert!(matches!(both, (200, 404) | (404, 200)), "{both:?}");
 
-    Tab::admin(&vault).await.open("/ui/group?name=invited-users").await.shows("with no second factor");
-    cli(&vault, "group delete invited-users --yes", 0, "no second factor");
+    let mut tab = Tab::admin(&vault).await;
+    tab.open("/ui/group?name=invited-users").await.press("delete", &[]).await.expect(400, "MFA enforcement");
+    cli(
+        &vault,
+        "write identity/mfa/login-enforcement/invited-users auth_method_types=ldap identity_group_ids=",
+        0,
+        "",
+    );
     cli(&vault, "user invite bob", 1, "does not cover");
 }
 

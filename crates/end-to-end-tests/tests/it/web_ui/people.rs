@@ -15,7 +15,4 @@ async fn links_a_lookalike_and_warns_of_a_reused_name() {
     tab.press("link", &[("other", "two/ada")]).await.lacks("May also sign in as");
     tab.press("disable", &[]).await;
     tab.api.expect(r#"POST /v1/auth/two/login/ada {"password":"p"}"#, 403).await;
-
-    tab.open("/ui/auth-entry?method=two&name=ada").await.press("delete", &[]).await;
-    tab.shows("would inherit: disabled, 1 linked login").shows("Continue");
 }

@@ -121,7 +121,9 @@ async fn copies_leave_the_history_behind() {
     }
     let mut tab = Tab::admin(&vault).await;
     tab.api.expect("POST /ui/compare?left=shop/dev&right=shop/prod draft=0:db:,copy-1,,&save=", 303).await;
-    tab.open("/ui/copy/shop/prod/db").await.press("current", &[("to", "shop/demo/db")]).await;
+    tab.api.expect("POST /ui/copy/shop/prod/db to=shop/demo/db", 303).await;
+    tab.open("/ui/copy/shop/prod/db").await.press("history", &[("to", "archive")]).await;
+    vault.expect(Method::GET, "/v1/secrets/archive?version=2", Value::Null, 200).await;
     for name in ["dev/db", "demo/db"] {
         let copy = stored(&vault, name).await;
         assert_eq!(copy["version"], 1);

@@ -12,6 +12,7 @@ use hyperion_vault_audit::{Action, AuditContext};
 use hyperion_vault_auth::{Declaration, Purpose, Verb, form};
 use hyperion_vault_core::auth::{AppRole, AuthMethod, AuthName, SettingKind, SettingName};
 use hyperion_vault_core::policy::call;
+use hyperion_vault_core::user_password::check_length;
 use hyperion_vault_pipeline::Call;
 use serde_json::Value;
 
@@ -130,10 +131,8 @@ impl Target {
     /// The consequence of deleting the entry.
     fn deletion(&self) -> &'static str {
         match self.kind {
-            SettingKind::User => {
-                "Their tokens stop working immediately. A new user with this name would get the same groups."
-            }
-            SettingKind::Group => "Its members lose its roles and policies at their next login.",
+            SettingKind::User => "Their tokens stop working immediately.",
+            SettingKind::Group => "Its members lose its roles and policies immediately.",
             SettingKind::UserMapping => {
                 "The user can still log in, but without its groups, roles and policies."
             }
@@ -232,6 +231,9 @@ async fn save(
     // The API could not address such a user or role. Only a group's name comes from elsewhere.
     if is_new && target.kind != SettingKind::Group && (name.contains('/') || matches!(name, "." | "..")) {
         return Err(AppError::Invalid("name must not contain a slash, or be . or ..".to_owned()).into());
+    }
+    if let Some(password) = edits.secret("password").filter(|_| target.kind == SettingKind::User) {
+        check_length(&password).map_err(|error| AppError::Invalid(error.to_string()))?;
     }
     if !target.is_enabled {
         let permit = user.principal.permit(call::EnableAuthMethod(target.method.clone()))?;

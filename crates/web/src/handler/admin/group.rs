@@ -144,21 +144,8 @@ async fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, 
         inputs.push(target.member_input(SubjectKind::Group, &group.member_groups));
     }
     page.add_form("", inputs, ("save", "Save"));
-    page.add_action(("delete", "Delete"), deletion_warning(ui, user, group.identity.id)?);
+    page.add_action(("delete", "Delete"), "Its members lose its roles and policies immediately.");
     Ok((target, page))
-}
-
-fn deletion_warning(ui: &WebUi, user: &User, group: IdentityId) -> Result<String, AppError> {
-    let mut sentences = vec!["Its members lose its roles and policies immediately.".to_owned()];
-    if let Ok(permit) = user.principal.permit(call::ListMfaEnforcements(())) {
-        let rules = ui.logins.mfa_enforcements(&permit)?;
-        sentences.extend(rules.iter().filter(|(_, rule)| rule.groups.contains(&group)).map(|(name, _)| {
-            format!(
-                "The MFA enforcement {name} names this group, so they may then sign in with no second factor."
-            )
-        }));
-    }
-    Ok(sentences.join(" "))
 }
 
 pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {

@@ -7,7 +7,6 @@ use hyperion_vault_core::identity::{Identity, IdentityKind};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Capability, ParameterRules, Requirement, canonical};
 use hyperion_vault_core::project::Project;
-use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::table::identities::UniqueKey;
 use hyperion_vault_core::state::table::{cluster_settings, policies, roles};
 use hyperion_vault_core::time::Seconds;
@@ -129,12 +128,13 @@ impl Invitation<'_> {
         let name = &self.ticket.name;
         let (project, roles) = match inviter {
             Inviter::Operator(settings) => {
-                self.check_for_operator(reader, inviter, plan)?;
+                self.check_for_operator(inviter, plan)?;
                 // An owner's invitation lacks the default policy, which an operator's must have.
                 let kept = plan.pending.as_ref().filter(|user| user.token.project.is_none());
                 let old = kept.map(|user| user.token.clone()).unwrap_or_default();
                 let token = settings.input().apply(old)?;
-                plan.notices = self.notices(reader, &token, plan)?;
+                let notices = self.notices(reader, &token, plan)?;
+                plan.notices.extend(notices);
                 return Ok(token);
             }
             Inviter::Owner { project, roles, .. } => (project, roles),
@@ -169,12 +169,7 @@ impl Invitation<'_> {
         Ok(token)
     }
 
-    fn check_for_operator(
-        &self,
-        reader: IdentityReader<'_>,
-        inviter: &Inviter,
-        plan: &Plan,
-    ) -> Result<(), AppError> {
+    fn check_for_operator(&self, inviter: &Inviter, plan: &Plan) -> Result<(), AppError> {
         let name = &self.ticket.name;
         let entity = &plan.entity.new;
         let update = Requirement::Only(Capability::Update);
@@ -183,14 +178,6 @@ impl Invitation<'_> {
         if let (None, Some(alias)) = (&plan.entity.old, entity.aliases.first()) {
             let body = json!({"name": name.as_str(), "mount_accessor": alias.mount_accessor.as_str()});
             return self.authorize(inviter, "identity/entity-alias", update, &body);
-        }
-        if plan.pending.is_none() && !self.has_only(reader, entity, &[], plan)? {
-            let command = ShellCommand::new("delete").arg(format_args!("identity/entity/id/{}", entity.id));
-            return Err(AppError::Invalid(format!(
-                "user {name} would inherit the rights, logins or second factor of an earlier person; choose \
-                 another name, or remove that person with `{command}`. If they were disabled, then free the name \
-                 with `user enable`"
-            )));
         }
         if entity.is_disabled {
             return Err(AppError::Invalid(format!("user {name} is disabled; run `user enable` first")));

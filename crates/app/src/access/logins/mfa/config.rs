@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hyperion_vault_core::auth::{AuthMount, AuthName, ClusterSetting, MethodData, SettingKind};
 use hyperion_vault_core::identity::{Identity, IdentityId};
 use hyperion_vault_core::policy::fold_case;
+use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use minicbor::{Decode, Encode};
 
@@ -143,6 +144,33 @@ impl Config {
     pub(super) fn method(&self, text: &str) -> Result<&TotpMethod, AppError> {
         let found = self.methods.iter().find(|method| method.is_named(text));
         found.ok_or_else(|| invalid("no MFA method has this ID"))
+    }
+
+    /// Refuses to delete a group or entity, whose logins would then need no second factor.
+    pub(crate) fn check_not_named(&self, identity: &Identity) -> Result<(), AppError> {
+        let ids = || identity.merged.iter().chain([&identity.id]);
+        self.refuse_if_any(&format!("{} {}", identity.kind.as_str(), identity.name), |rule| {
+            ids().any(|id| rule.groups.contains(id) || rule.entities.contains(id))
+        })
+    }
+
+    /// Like [`Config::check_not_named`], for the group mapping `name` of an auth method.
+    pub(crate) fn check_mapping_not_named(&self, mount: &AuthMount, name: &AuthName) -> Result<(), AppError> {
+        let target = format!("{}/{name}", mount.api_accessor());
+        self.refuse_if_any(&format!("group mapping {name}"), |rule| {
+            rule.mappings.as_ref().is_some_and(|mappings| mappings.contains(&target))
+        })
+    }
+
+    fn refuse_if_any(&self, what: &str, names_it: impl Fn(&Enforcement) -> bool) -> Result<(), AppError> {
+        let Some((name, _)) = self.enforcements.iter().find(|(_, rule)| names_it(rule)) else {
+            return Ok(());
+        };
+        let command = ShellCommand::new("mfa delete").arg(name);
+        Err(invalid(format!(
+            "the MFA enforcement {name} names the {what}, so deleting that would switch off a second factor; first \
+             remove it from the enforcement, or run `{command}`"
+        )))
     }
 
     /// Whether some login at the mount could need a second factor.

@@ -145,9 +145,9 @@ async fn never_a_machine(provider: &Provider<'_>) {
     for line in ["group edit admins --add-member", "mfa enroll"] {
         provider.cli(&format!("{line} sam"), 3, "use jwt/sam if you mean that");
     }
-    // Every release has accepted a machine's short name for an owner.
+    provider.cli("project edit shop --yes --add-owner sam", 1, "use jwt/sam if you mean that");
     for option in ["--add-owner", "--remove-owner"] {
-        provider.cli(&format!("project edit shop --yes {option} sam"), 0, "owner jwt/sam");
+        provider.cli(&format!("project edit shop --yes {option} jwt/sam"), 0, "owner jwt/sam");
     }
     // A job with a user's full name is no owner by that name, and is not in the way of the person below.
     provider.job("userpass/sam").await;
@@ -166,8 +166,7 @@ async fn never_a_machine(provider: &Provider<'_>) {
         provider.cli(line, 0, "full name: oidc/sam");
     }
     for option in ["--add-owner", "--remove-owner"] {
-        provider.cli(&format!("project edit shop --yes {option} sam"), 1, "use oidc/sam or jwt/sam");
-        provider.cli(&format!("project edit shop --yes {option} oidc/sam"), 0, "owner oidc/sam");
+        provider.cli(&format!("project edit shop --yes {option} sam"), 0, "owner oidc/sam");
     }
     provider.cli("group edit admins --add-member jwt/sam", 0, "added jwt/sam");
     provider.cli("group edit admins --add-member JWT/sam", 0, "already a member: jwt/sam");

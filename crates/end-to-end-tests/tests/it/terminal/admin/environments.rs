@@ -89,7 +89,7 @@ fn init_checks_everything_first_and_overwrites_nothing() {
     cli.save(".env.prod", "KEY='unclosed\n");
     cli.expect(init, 1, ".env.prod: line 1");
     cli.save(".env.prod", "KEY=prod\n");
-    cli.expect("init --name wiki --dry-run", 0, "VAULT_READ_AUTH=token");
+    cli.expect("init --name wiki --dry-run", 0, "nothing was changed");
     cli.expect("init --name wiki", 1, "--yes");
     cli.ok("role create wiki-dev --allow read:wiki/dev --allow read:wi*");
     cli.expect(init, 1, "not a role for wiki/dev alone");
@@ -127,12 +127,11 @@ fn changes_variables_and_copies_no_history() {
     cli.expect("env create demo --from prod --yes", 0, "created role wiki-demo");
     cli.expect("env create demo", 1, "already exists");
     cli.ok("env create blank --from prod --names-only");
-    cli.ok("secret cp --no-history wiki/prod wiki/copy");
+    cli.ok("secret cp wiki/prod wiki/copy");
     for (name, value) in [("demo", "edited"), ("copy", "edited"), ("blank", "")] {
         assert_eq!(cli.ok(&format!("env get KEY -e {name}")), value);
         assert_eq!(cli.json(&format!("secret history wiki/{name}")).as_array().unwrap().len(), 1);
     }
-    cli.expect("secret cp wiki/prod archive", 0, "past versions are copied too");
 }
 
 #[test]
@@ -217,7 +216,7 @@ fn offboarding_follows_copies_without_history() {
     cli.log_in("auth/userpass/login/ada password", "password").ok("run -- true");
     cli.ok("env create demo --from dev --yes");
     cli.ok("env create blank --from dev --names-only");
-    cli.ok("secret cp --no-history wiki/dev wiki/copy");
+    cli.ok("secret cp wiki/dev wiki/copy");
     cli.ok("env create promoted --yes");
     cli.ok("env copy KEY --from dev --to promoted --yes");
     let report = cli.ok("user offboard ada --yes");
@@ -227,7 +226,7 @@ fn offboarding_follows_copies_without_history() {
         "{report}"
     );
 
-    cli.ok("secret cp --no-history wiki/dev archive/wiki");
+    cli.ok("secret cp wiki/dev archive/wiki");
     cli.ok("secret rm wiki/dev --yes");
     let report = cli.ok("user clean-up ada --dry-run");
     assert!(report.contains("archive/wiki"), "{report}");
@@ -241,7 +240,7 @@ fn offboarding_suspects_the_source_of_a_replaced_copy() {
     cli.save(".env", "KEY=known-to-ada\nHOST=original\n");
     cli.ok("init --name wiki --yes");
     cli.piped("secret put other --field HOST", "unrelated", 0, "");
-    cli.ok("secret cp wiki/dev wiki/copy");
+    cli.ok("secret cp --history wiki/dev wiki/copy");
     cli.piped("secret put wiki/copy --field HOST", "edited", 0, "");
     cli.ok("role create visitor --allow read:wiki/copy");
     cli.piped("user create ada --role visitor", "password", 0, "created");

@@ -77,7 +77,12 @@ async fn work_through_week(vault: Vault, home: TempDir) {
     let password = admin.ok("user create grace --role shop --generate");
     let grace = admin.log_in("auth/userpass/login/grace password", &password);
     grace.save("current", &password);
-    grace.piped("user passwd --current-file current --new-file -", "her own\n", 0, "changed your password");
+    grace.piped(
+        "user passwd --current-file current --new-file -",
+        "her very own\n",
+        0,
+        "changed your password",
+    );
     let known = grace.ok("secret get shop/db --field password");
     assert!(database.can_log_in("app", known.trim()) && !database.can_log_in("app", FIRST));
     grace.expect("secret get billing/key", 4, "");

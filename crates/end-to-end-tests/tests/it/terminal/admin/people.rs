@@ -36,10 +36,10 @@ fn manages_users() {
     cli.expect("user reset-password ada --password-file notepad", 0, "reset the password of user ada");
     cli.log_in("auth/userpass/login/ada password", "from a file");
     cli.expect("user reset-password bob --generate", 3, "does not exist");
-    let replies = [("Password: ", "typed"), ("(again): ", "typed")];
+    let replies = [("Password: ", "typed in"), ("(again): ", "typed in")];
     let (code, screen) = run_in_pty(&vault, &["user", "reset-password", "ada"], &replies);
     assert!(code == Some(0) && !screen.contains("typed"), "{screen}");
-    cli.log_in("auth/userpass/login/ada password", "typed");
+    cli.log_in("auth/userpass/login/ada password", "typed in");
 
     cli.expect("user delete ada", 1, "confirmation required");
     cli.expect("user delete ada --yes", 0, "deleted user ada");
@@ -78,7 +78,7 @@ fn internal_group(cli: &Cli<'_>) {
     cli.expect("group edit shop --remove-member ada", 1, "has no member ada");
     cli.expect("group edit none --add-policy shop", 3, "group none does not exist");
     cli.expect("group edit shop --sso userpass", 1, "is internal");
-    cli.expect("user delete bob --yes", 0, "a new user named bob would inherit: group Shop");
+    cli.expect("user delete bob --yes", 0, "deleted user bob");
     cli.ok("group edit shop --remove-member bob");
     assert_eq!(cli.json("group list")[0]["member_count"], 0);
     cli.expect("group delete shop --yes", 0, "deleted group shop");

@@ -36,7 +36,7 @@ fn an_edit_proves_nothing() {
     let admin = Cli::admin(&vault);
     let ada = hire(&admin, "ada");
     store(&admin, "app", "URL=pw@one GONE=g OLD=o PORT=80");
-    admin.ok("secret cp app spare");
+    admin.ok("secret cp --history app spare");
     admin.ok("secret put made --kind automatic --rotate-every 30d");
     admin.piped("secret put typed", "issued elsewhere", 0, "");
     admin.ok("secret set typed --rotate-every 30d");

@@ -207,7 +207,7 @@ async fn revocations_outlast_a_restore() {
     let change = servers
         .vault
         .request(Method::POST, "/v1/account/password")
-        .json(&json!({"current_password": PASSWORD, "new_password": "new"}));
+        .json(&json!({"current_password": PASSWORD, "new_password": "brand new"}));
     expect(change.bearer_auth(login["auth"]["client_token"].as_str().unwrap()), 204).await;
     servers.post("auth/userpass/users/reset/password", json!({"password": "new"}), 204).await;
     servers.as_user("reset", "new", 200).await;

@@ -1,0 +1,81 @@
+//! Refuses a move or a rename that would take secrets out from under a policy's restriction.
+
+use hyperion_vault_core::mount::{KvVersion, Mount, MountId};
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::policy::{Acl, Policy};
+use hyperion_vault_core::state::table::kv_mounts;
+use hyperion_vault_core::state::table::policies::StoredPolicy;
+
+use crate::error::AppError;
+use crate::mounts::served_version;
+use crate::ports::View;
+use crate::state::scan::scan_table;
+
+/// The most policies that a refusal names.
+const NAMED_MAX: usize = 8;
+
+/// What gets a new name.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Renamed {
+    /// Only a denial stops its move. It leaves its roles behind, so other changes of access are the purpose.
+    Secret,
+    /// The secret of that name, and everything below it.
+    Environment,
+    /// Everything below that name.
+    Project,
+}
+
+/// Rows are not verified, because they can only cause a refusal here.
+///
+/// # Errors
+/// [`AppError::Conflict`] with the policies that restrict `from` and not `to`.
+pub fn check_restrictions(
+    view: &View,
+    renamed: Renamed,
+    from: &SecretName,
+    to: &SecretName,
+) -> Result<(), AppError> {
+    let built_in = served_version(kv_mounts::built_in(&**view)?.as_ref());
+    let from_mount = mount_of(view, from, built_in)?;
+    let to_mount = mount_of(view, to, built_in)?;
+    let suffixes: &[&str] = match renamed {
+        Renamed::Secret => &[""],
+        Renamed::Environment => &["", "/"],
+        Renamed::Project => &["/"],
+    };
+    let mut causes = Vec::new();
+    for stored in scan_table::<StoredPolicy>(&**view).small_pages() {
+        let StoredPolicy { name, text, .. } = stored?;
+        let Ok(policy) = Policy::parse(&text) else { continue };
+        let acl = Acl::of_policy_alone(&policy, built_in);
+        let mut lifted = suffixes.iter().flat_map(|suffix| {
+            let [from, to] = [from, to].map(|name| [name.as_str(), suffix].concat());
+            acl.lifted_by_move((&from_mount, &from), (&to_mount, &to))
+        });
+        if let Some(rule) = lifted.find(|rule| rule.is_denial || renamed != Renamed::Secret) {
+            let verb = if rule.is_denial { "denies" } else { "restricts" };
+            causes.push(format!("the policy {name} {verb} {} but not {}", rule.old_path, rule.new_path));
+        }
+        if causes.len() == NAMED_MAX {
+            break;
+        }
+    }
+    if causes.is_empty() {
+        return Ok(());
+    }
+    Err(AppError::Conflict(format!(
+        "{from} was not renamed, because {}; an admin must first repeat the rule for the new path in the same policy, \
+         or remove it",
+        causes.join(", and ")
+    )))
+}
+
+fn mount_of(view: &View, name: &SecretName, built_in: KvVersion) -> Result<Mount, AppError> {
+    match name.mount() {
+        None => Ok(Mount::built_in(built_in)),
+        Some(MountId::Cubbyhole(owner)) => Ok(Mount::cubbyhole(owner)),
+        Some(MountId::Kv(id)) => kv_mounts::get(&**view, &id)?
+            .and_then(|row| Some(row.kv_mount()?.mount()))
+            .ok_or(AppError::NotFound("no such mount")),
+    }
+}
