@@ -182,7 +182,7 @@ fn check_secrets(view: &View) -> Result<(), AppError> {
     )))
 }
 
-fn abbreviated(mut names: Vec<String>) -> String {
+pub(super) fn abbreviated(mut names: Vec<String>) -> String {
     let omitted = names.len().saturating_sub(NAMES_MAX);
     names.truncate(NAMES_MAX);
     names.extend((omitted > 0).then(|| format!("and {omitted} more")));

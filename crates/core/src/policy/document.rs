@@ -1,5 +1,7 @@
 //! Policy documents and their parsed rules.
 
+mod relocation;
+
 use std::borrow::Cow;
 use std::sync::{Arc, LazyLock};
 

@@ -13,7 +13,7 @@ const POLICIES_MAX: usize = 50_000;
 /// The most policies that a notice names. It counts the others.
 const NAMED_MAX: usize = 200;
 /// The routes that continue with the path of an auth method.
-const ROUTES: [&str; 5] =
+pub(super) const ROUTES: [&str; 5] =
     ["auth", "sys/auth", "sys/mounts/auth", "sys/leases/revoke-prefix/auth", "sys/leases/revoke-force/auth"];
 
 /// Returns the notices for a move. A caller who cannot list policies gets only their numbers.

@@ -20,6 +20,7 @@ use hyperion_vault_core::state::{Command, Outcome, Refusal};
 use super::{AuthMounts, TOKEN_MOUNT, affected_policies, check_path};
 use crate::access::logins::move_credential;
 use crate::error::AppError;
+use crate::mounts::Restrictions;
 use crate::state::replica::{ChangeError, request};
 use crate::state::scan::scan_settings;
 
@@ -37,6 +38,7 @@ impl AuthMounts {
     pub async fn remount(
         &self,
         permit: &Permit<call::MoveAuthMethod>,
+        restrictions: Restrictions,
         audit: &mut AuditContext,
     ) -> Result<AuthMount, AppError> {
         let (from, to) = permit.target();
@@ -48,6 +50,12 @@ impl AuthMounts {
         }
         check_paths(from, to)?;
         self.replica.require_level(AUTH_MOVES_SINCE).await?;
+        for route in affected_policies::ROUTES {
+            let old = format!("{route}/{from}");
+            restrictions
+                .check_move(&self.replica.view(), permit.caller(), &old, &format!("{route}/{to}"))
+                .await?;
+        }
         let policies = affected_policies::describe(&self.replica.view(), permit.caller(), from, to).await?;
         let _lock = self.replica.lock_grants().await;
         for _ in 0..TRIES_MAX {

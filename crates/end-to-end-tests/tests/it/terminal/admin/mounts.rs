@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::{Cli, start};
+use crate::web_ui::tab::Tab;
 
 #[test]
 fn manages_mounts() {
@@ -58,4 +59,44 @@ fn moves_disables_and_restores(cli: &Cli<'_>) {
     let listed = cli.ok("mount list");
     let paths: Vec<_> = listed.lines().filter_map(|line| line.split(' ').next()).collect();
     assert_eq!(paths, ["PATH", "back", "big", "secret", "team/kv"]);
+}
+
+/// Regression test: a policy's `deny` stayed at the old path, so its wider rule granted the secret at the new one.
+#[tokio::test]
+async fn a_change_of_paths_lifts_no_deny() {
+    let vault = start();
+    let cli = Cli::admin(&vault);
+    cli.ok("mount create pay --kv-version 1");
+    cli.ok("write sys/auth/staff type=userpass");
+    cli.piped("write pay/card number=-", "4111", 0, "");
+    let mut rules = vec![("*", "read"), ("pay/card", "deny"), ("auth/staff/users/*", "deny")];
+    cli.create_policy("wide", &rules);
+    let reader = Cli { token: cli.ok("write auth/token/create policies=wide --field token"), ..cli.clone() };
+
+    let mut tab = Tab::admin(&vault).await;
+    for (page, button, field, value) in [
+        ("kv-mount?path=pay", "move", "path", "hr"),
+        ("kv-mount?path=pay", "save", "version", "2"),
+        ("auth-method?path=staff", "move", "path", "people"),
+    ] {
+        tab.open(&format!("/ui/{page}")).await.press(button, &[(field, value)]).await.expect(400, ": wide;");
+    }
+    cli.ok("mount disable pay --yes");
+    cli.expect("mount restore pay --to hr", 1, "in pay/ but not in hr/: wide;");
+    cli.ok("mount restore pay");
+    for (line, added, secret) in [
+        ("auth move staff people --yes", "auth/people/users/*", "/pay/card"),
+        ("mount move pay hr --yes", "hr/card", "/hr/card"),
+        ("mount edit hr --upgrade --yes", "hr/data/card", "/hr/card"),
+    ] {
+        cli.expect(line, 1, ": wide; add the same rules");
+        rules.push((added, "deny"));
+        let text =
+            rules.iter().map(|(path, granted)| format!("path {path:?} {{ capabilities = [{granted:?}] }}\n"));
+        cli.piped("write sys/policies/acl/wide policy=-", text.collect::<String>(), 0, "");
+        cli.ok(line);
+        reader.expect(&format!("secret get {secret}"), 4, "denied");
+    }
+    // Terraform moves the mount before it rewrites the policies.
+    cli.ok("write sys/remount from=hr to=money");
 }
