@@ -3,6 +3,7 @@
 
 mod api;
 mod branch_keys;
+mod clouds;
 mod conversion;
 mod database;
 mod depot;
@@ -28,6 +29,7 @@ mod program_of_a866e8d;
 #[path = "../../../api/tests/released/d2473c4.rs"]
 mod program_of_d2473c4;
 mod recovery;
+mod requests;
 mod rewound;
 mod server_init;
 mod settings;
@@ -57,7 +59,7 @@ const WRITTEN: &str = "clients written against a release must keep working";
 /// Fails with the list of violations if the guarantee does not hold for `release`.
 fn assert_compatible(guarantee: &str, release: &Path, broken: &[String]) {
     let release = release.file_name().unwrap().to_string_lossy();
-    let advice = "If the change fixes a bug in that release, update its fixture in crates/cli/tests/released";
+    let advice = "If the change is deliberate, see crates/cli/tests/released/README.md";
     assert!(
         broken.is_empty(),
         "{guarantee}. Violations for {release}:\n  {}\n{advice}.",

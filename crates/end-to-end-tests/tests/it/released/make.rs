@@ -10,6 +10,7 @@ mod identity;
 mod issued;
 mod mounts;
 mod probes;
+mod requests;
 mod resumption;
 mod rewound;
 mod script;
@@ -67,6 +68,7 @@ async fn write_the_release() {
     let _ = fs::remove_file(release.join(RECOVERY_KEY));
     let recipient = AgeKey::generate(&release.join(RECOVERY_KEY)).recipient;
     team::record(&release).await;
+    requests::record(&release).await;
     server_init::record(&release).await;
     rewound::record(&release).await;
     let backed_up = stopped(&release, &recipient).await;

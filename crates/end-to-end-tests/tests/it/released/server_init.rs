@@ -13,9 +13,10 @@ use crate::engines::wait_until;
 use crate::terminal::expect_code;
 use crate::vault::Vault;
 
-pub(super) const JOIN_FILE: &str = "init-join.txt";
-pub(super) const KIT: &str = "init-kit.txt";
-pub(super) const BACKUP: &str = "init-backup.jsonl";
+/// A release's directory has each of these three files as `RECORDING-FILE`.
+pub(super) const JOIN_FILE: &str = "join.txt";
+pub(super) const KIT: &str = "kit.txt";
+pub(super) const BACKUP: &str = "backup.jsonl";
 pub(super) const FIRST_HOST: &str = "127.19.2.1";
 pub(super) const SECOND_HOST: &str = "127.19.2.2";
 /// Only the test that listens here may use the two hosts.
@@ -30,6 +31,8 @@ pub(super) struct Machine {
     token: String,
     host: &'static str,
     clock: Vec<(&'static str, String)>,
+    /// The lines of the settings file that lead to the stand-in of a cloud.
+    endpoints: String,
 }
 
 impl Machine {
@@ -53,7 +56,8 @@ impl Machine {
         let settings = server.data_dir().join("vault.env");
         let launcher = ["sh", "-c", r#"set -a; . "$0"; exec "$@""#, settings.to_str().unwrap()];
         let server = server.launched_by(launcher.map(str::to_owned).to_vec());
-        Machine { server, token: manifest.tokens["admin"].clone(), host, clock }
+        let endpoints = manifest.settings.iter().map(|(name, value)| format!("{name}='{value}'\n")).collect();
+        Machine { server, token: manifest.tokens["admin"].clone(), host, clock, endpoints }
     }
 
     fn cli(&self, line: &str) -> Command {
@@ -76,6 +80,10 @@ impl Machine {
 
     #[track_caller]
     pub(super) fn init(&self, options: &str) {
+        if !self.endpoints.is_empty() {
+            fs::create_dir_all(self.server.data_dir()).unwrap();
+            fs::write(self.server.data_dir().join("vault.env"), &self.endpoints).unwrap();
+        }
         self.run(&format!("server init --yes --dir data --listen {}:8200 {options}", self.host));
     }
 
@@ -85,8 +93,8 @@ impl Machine {
         wait_until("the node accepts the token", is_ready).await;
     }
 
-    fn copy_from(&self, release: &Path, name: &str) {
-        fs::copy(release.join(name), self.server.home().join(name)).unwrap();
+    fn copy_from(&self, release: &Path, recording: &str, file: &str) {
+        fs::copy(release.join(format!("{recording}-{file}")), self.server.home().join(file)).unwrap();
     }
 
     fn ca(&self) -> String {
@@ -98,16 +106,16 @@ impl Machine {
 #[tokio::test]
 async fn join_file_adds_a_node_and_kit_rebuilds_the_vault() {
     for (release, manifest) in recordings("init") {
-        assert_joins_and_rebuilds(&release, &manifest).await;
+        assert_joins_and_rebuilds(&release, "init", &manifest).await;
     }
 }
 
-pub(super) async fn assert_joins_and_rebuilds(release: &Path, manifest: &Manifest) {
+pub(super) async fn assert_joins_and_rebuilds(release: &Path, recording: &str, manifest: &Manifest) {
     let _addresses = fixed_address::claim(LOCK_ADDRESS);
     // With one offset, processes agree on the time however late they start.
     let offset = format!("{:+}", unix_secs(manifest.clock.as_ref().unwrap()) - unix_secs("now"));
     let mut first = Machine::new(manifest, FIRST_HOST, &offset);
-    unpack(release, "init", &first.server);
+    unpack(release, recording, &first.server);
     move_home(&first.server, manifest.home.as_ref().unwrap());
     first.start().await;
     let has_record = first.server.data_dir().join("data/vault.kit").exists();
@@ -120,11 +128,12 @@ pub(super) async fn assert_joins_and_rebuilds(release: &Path, manifest: &Manifes
         expect_code(&first.cli("role list").env("VAULT_CACERT", "data/tls.crt").output().unwrap(), 0, "");
     }
     // Writing a new kit reads the release's `init.json`.
-    first.copy_from(release, KIT);
+    first.copy_from(release, recording, KIT);
     first.run(&format!("server init --dir data --identity {KIT} --save-kit new-kit.txt"));
     assert!(!first.run("status --json").contains("kit_"));
     let mut second = Machine::new(manifest, SECOND_HOST, &offset);
-    assert_joins(release, &first, &mut second).await;
+    second.copy_from(release, recording, JOIN_FILE);
+    assert_joins(&first, &mut second).await;
     first.server.kill();
     if has_moved {
         // The trial start needs the second node's vote.
@@ -134,8 +143,8 @@ pub(super) async fn assert_joins_and_rebuilds(release: &Path, manifest: &Manifes
     second.server.kill();
 
     let mut rebuilt = Machine::new(manifest, FIRST_HOST, &offset);
-    rebuilt.copy_from(release, KIT);
-    rebuilt.copy_from(release, BACKUP);
+    rebuilt.copy_from(release, recording, KIT);
+    rebuilt.copy_from(release, recording, BACKUP);
     rebuilt.init(&format!("--kit {KIT} --backup {BACKUP}"));
     rebuilt.start().await;
     assert_eq!(rebuilt.run("secret get greeting"), VALUE);
@@ -143,8 +152,7 @@ pub(super) async fn assert_joins_and_rebuilds(release: &Path, manifest: &Manifes
     assert_eq!(rebuilt.ca(), first.ca());
 }
 
-async fn assert_joins(release: &Path, first: &Machine, second: &mut Machine) {
-    second.copy_from(release, JOIN_FILE);
+async fn assert_joins(first: &Machine, second: &mut Machine) {
     second.init(&format!("--join {JOIN_FILE}"));
     second.start().await;
     wait_until("the second node votes", async || {

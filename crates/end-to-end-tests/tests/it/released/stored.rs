@@ -51,7 +51,8 @@ pub(super) fn recordings(name: &str) -> Vec<(PathBuf, Manifest)> {
 
 /// Earlier releases lack some of the recordings.
 fn is_recorded(release: &Path, name: &str) -> bool {
-    !["rewound", "team", "init"].contains(&name) || release.join(format!("{name}.tar.gz")).exists()
+    ["stopped", "killed", "restored", "cluster"].contains(&name)
+        || release.join(format!("{name}.tar.gz")).exists()
 }
 
 /// Describes a fixture. Stored as the first line of `<name>.jsonl`, followed by one exchange per line.
@@ -74,7 +75,7 @@ pub(super) struct Manifest {
     /// Only in the recording `team`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) team: Option<Team>,
-    /// Only in the recording `init`: the directory that the absolute paths in its settings file begin with.
+    /// Only for a node of `server init`: the directory that the absolute paths in its settings file begin with.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) home: Option<String>,
     /// While recording, the release's binary, unless that is the current one.

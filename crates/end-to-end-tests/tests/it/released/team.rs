@@ -151,7 +151,7 @@ async fn expect_ended_lease(vault: &Vault, lookup: &mut Exchange) {
     lookup.response["data"]["renewable"] = json!(false);
 }
 
-async fn log_in(vault: &Vault, name: &str) -> Value {
+pub(super) async fn log_in(vault: &Vault, name: &str) -> Value {
     let login = vault.request(Method::POST, &format!("/v1/auth/userpass/login/{name}"));
     expect(login.json(&json!({"password": PASSWORD})), 200).await["auth"].take()
 }
