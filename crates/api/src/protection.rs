@@ -4,17 +4,26 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// `POST /v1/admin/access/tokenless`: the change to plan. Nothing is changed.
+/// `POST /v1/admin/access/tokenless`: the change to plan, in exactly one of the fields. Nothing is changed.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ProtectionRequest {
+    pub policy: Option<PlannedPolicy>,
+    /// Copies secrets. Maps the full path of each source to that of its destination.
+    pub copy: Option<BTreeMap<String, String>>,
+    /// Moves secrets, with the same map.
+    #[serde(rename = "move")]
+    pub moved: Option<BTreeMap<String, String>>,
+}
+
+/// A policy to write, or to delete if there is no `text`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub enum ProtectionRequest {
-    /// Writes a policy, or deletes it if there is no `text`.
-    Policy { name: String, text: Option<String> },
-    /// Copies secrets. Maps the full path of each source to that of its destination.
-    Copy(BTreeMap<String, String>),
-    /// Moves secrets, with the same map.
-    Move(BTreeMap<String, String>),
+#[serde(deny_unknown_fields)]
+pub struct PlannedPolicy {
+    pub name: String,
+    pub text: Option<String>,
 }
 
 /// The addresses that would lose access, and the secrets that would stop needing a token.

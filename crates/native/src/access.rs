@@ -41,10 +41,12 @@ pub(crate) async fn review(review: &AccessReview, call: &mut Call) -> HandlerRes
 
 pub(crate) async fn plan_protection(review: &AccessReview, call: &mut Call) -> HandlerResult {
     call.reviewer()?;
-    let change = match call.json().await? {
-        ProtectionRequest::Policy { name, text } => ProtectionChange::policy(&name, text.as_deref())?,
-        ProtectionRequest::Copy(pairs) => ProtectionChange::relocation(&pairs, false)?,
-        ProtectionRequest::Move(pairs) => ProtectionChange::relocation(&pairs, true)?,
+    let ProtectionRequest { policy, copy, moved } = call.json().await?;
+    let change = match (policy, copy, moved) {
+        (Some(policy), None, None) => ProtectionChange::policy(&policy.name, policy.text.as_deref())?,
+        (None, Some(pairs), None) => ProtectionChange::relocation(&pairs, false)?,
+        (None, None, Some(pairs)) => ProtectionChange::relocation(&pairs, true)?,
+        _ => return Err(AppError::Invalid("give exactly one of policy, copy and move".to_owned()).into()),
     };
     let warnings = review.protection_warnings(call.reviewer()?, change).await;
     Ok(respond::json(StatusCode::OK, &ProtectionPlan { warnings }))

@@ -116,7 +116,8 @@ impl Protection {
             .filter(|rule| rule.action == Action::Read || (rule.action == Action::Any && counts_any));
         reading
             .filter_map(|rule| rule.path.within(BUILT_IN_MOUNT))
-            .any(|pattern| !self.covers_name(pattern.trim_end_matches('*')))
+            // No name begins with a slash.
+            .any(|pattern| !pattern.starts_with('/') && !self.covers_name(pattern.trim_end_matches('*')))
     }
 
     /// Whether the policy may allow reading secrets that need no token.

@@ -325,6 +325,7 @@ impl Matrix {
                 (path(""), json!({"token": issue_token(vault, json!({"name": name, "role": "with"})).await}))
             }
             Endpoint::RedeemLogin => (path(""), json!({"code": "a", "code_verifier": "a".repeat(43)})),
+            Endpoint::PlanProtection => (path(""), json!({"copy": {}})),
             Endpoint::RevokeShare => (path("0"), Value::Null),
             Endpoint::ChangePassword => (path(""), json!({"current_password": "a", "new_password": "b"})),
             Endpoint::Watch => (path("") + "?prefix=" + &secret, Value::Null),

@@ -192,7 +192,7 @@ async fn writes_return_the_value_only_to_a_caller_who_could_read_it() {
     let undisclosed = Vec::from_iter(rotations.map(|line| line.contains("undisclosed")));
     assert_eq!(undisclosed, [true, false, true, false, true].map(|one| [one; 2]).concat());
 
-    for line in ["secret rotate shop/a", "secret put shop/d --rotate-every 1d"] {
+    for line in ["secret rotate shop/a", "secret put shop/d --kind automatic --rotate-every 1d"] {
         let output = command(&vault, &Vec::from_iter(line.split(' '))).env("VAULT_TOKEN", &writer).output();
         expect_code(&output.unwrap(), 0, "");
     }
