@@ -43,6 +43,7 @@ pub(super) async fn projects(run: &mut Run) {
     let access = json!({"kind": "person", "name": "bob", "access": {"prod": "write"}, "duration_secs": 60});
     post(run, "projects/store/temporary-access", access, 200).await;
     get(run, "projects/store/temporary-access").await;
+    post(run, "access/tokenless", json!({"move": {"/secret/a": "/secret/store/a"}}), 200).await;
     post(run, "projects/store/kept-access", json!({"kind": "person", "name": "bob"}), 200).await;
     post(run, "access/kept", json!({"kind": "person", "name": "bob", "roles": ["store-prod"]}), 200).await;
     let login = json!({"name": "pod", "environment": "prod", "level": "read", "provider": "kubernetes",

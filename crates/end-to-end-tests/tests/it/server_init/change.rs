@@ -153,7 +153,7 @@ fn node_that_was_set_up_by_hand_keeps_its_lines_and_its_read_rule() {
     outcome(&mut machine.change("--allow=any"), 1, "would publish its secrets");
     outcome(&mut machine.change("--tls=private-ca"), 1, "add --name");
     outcome(&mut machine.change(""), 0, "without a token");
-    assert_eq!(settings(&machine), text + "VAULT_READ_AUTH=none\n");
+    assert_eq!(settings(&machine), text + "VAULT_READ_AUTH=protected\n");
     outcome(&mut machine.change("--tls=private-ca --name=localhost"), 0, "stops serving plain HTTP");
     assert!(!machine.file("init.json").exists());
     machine.write("vault.env", &settings(&machine).replace("IPS=127.0.0.1", "IPS=any"));
