@@ -141,6 +141,17 @@ pub struct DeleteProjectRequest {
     pub dry_run: bool,
 }
 
+/// `POST /v1/admin/projects/{name}/undelete`, for owners and admins. The tokens that the deletion revoked stay revoked.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct UndeleteEnvironmentRequest {
+    /// The name of a deleted environment, or its ID if several had that name.
+    pub environment: String,
+    #[serde(default)]
+    pub dry_run: bool,
+}
+
 /// What a call changed, or would change.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,6 +2,7 @@
 //!
 //! The secrets and roles are ordinary ones, so the ACL knows nothing about projects.
 
+mod deleted;
 mod environment_id;
 mod reach;
 
@@ -10,6 +11,7 @@ use std::fmt;
 
 use minicbor::{Decode, Encode};
 
+pub use self::deleted::{DeletedEnvironment, FormerMember, FormerRole, LayerOrder, SecretMark};
 pub use self::environment_id::{ENVIRONMENT_IDS_SINCE, EnvironmentId};
 pub use self::reach::{InvalidRulePath, Place, Reach, rule_path};
 use crate::access_request::{REQUESTS_SINCE, RequestRule};
@@ -19,6 +21,7 @@ use crate::name::{NameError, RoleName, SecretName};
 use crate::project_credential::ProjectCredential;
 use crate::project_preview::Preview;
 use crate::project_rename::Rename;
+use crate::state::SAFE_DEFAULTS_SINCE;
 
 /// The feature level of projects and of [`Batch`](crate::state::command::Batch).
 pub const PROJECTS_SINCE: u32 = 16;
@@ -61,6 +64,9 @@ pub struct Project {
     /// Whether `run` masks values in the program's output. Never `Some(false)` either.
     #[n(8)]
     pub mask: Option<bool>,
+    /// See [`Project::deleted`]. Never empty.
+    #[n(9)]
+    pub deleted: Option<Vec<DeletedEnvironment>>,
 }
 
 /// Tokens refer to roles by name, so the roles keep their names when an environment or project is renamed.
@@ -213,7 +219,9 @@ impl Project {
     /// The feature level that this record needs. IDs need none, because an earlier release can skip them.
     #[must_use]
     pub fn level(&self) -> u32 {
-        if self.has_request_rules() {
+        if self.deleted.is_some() {
+            SAFE_DEFAULTS_SINCE
+        } else if self.has_request_rules() {
             REQUESTS_SINCE
         } else if self.expand.is_some() || self.mask.is_some() {
             PROJECT_SETTINGS_SINCE
@@ -304,7 +312,7 @@ mod tests {
     use super::*;
     use crate::auth::ClusterSetting;
 
-    fn project() -> Project {
+    pub(super) fn project() -> Project {
         let role = |name| RoleName::parse(name).unwrap();
         Project {
             id: [1; 16],
@@ -321,6 +329,7 @@ mod tests {
             renames: None,
             expand: None,
             mask: None,
+            deleted: None,
         }
     }
 

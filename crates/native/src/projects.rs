@@ -10,6 +10,7 @@ use hyperion_vault_api::material::MERGE_PATCH_MEDIA_TYPE;
 use hyperion_vault_api::projects::{
     DeleteProjectRequest, EnvironmentInfo, EnvironmentRename, PLAN_HEADER, ProjectChange, ProjectInfo,
     ProjectOwner, ProjectOwnersRequest, ProjectSettingsRequest, PutProjectRequest, RenameProjectRequest,
+    UndeleteEnvironmentRequest,
 };
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
@@ -103,6 +104,13 @@ pub(crate) async fn delete(projects: &Projects, call: &mut Call) -> HandlerResul
     let (caller, request) = call.principal_with::<DeleteProjectRequest>().await?;
     let permit = projects.authorize(&caller, &call.parameter)?;
     let change = Change::Delete { environment: request.environment, keep_secrets: request.keep_secrets };
+    apply(projects, &permit, change, request.dry_run, call).await
+}
+
+pub(crate) async fn undelete(projects: &Projects, call: &mut Call) -> HandlerResult {
+    let (caller, request) = call.principal_with::<UndeleteEnvironmentRequest>().await?;
+    let permit = projects.authorize(&caller, &call.parameter)?;
+    let change = Change::Undelete { environment: request.environment };
     apply(projects, &permit, change, request.dry_run, call).await
 }
 

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::{ApiRequest, Client, ClientError, Path, read_json, read_list, write};
 use crate::projects::{
     DeleteProjectRequest, PLAN_HEADER, ProjectChange, ProjectInfo, ProjectOwnersRequest,
-    ProjectSettingsRequest, PutProjectRequest, RenameProjectRequest,
+    ProjectSettingsRequest, PutProjectRequest, RenameProjectRequest, UndeleteEnvironmentRequest,
 };
 
 pub(super) type PlanHandler = Arc<dyn Fn(&str) + Send + Sync>;
@@ -74,6 +74,16 @@ impl Client {
         request: &DeleteProjectRequest,
     ) -> Result<ProjectChange, ClientError> {
         let call = ApiRequest::once(Method::POST, self.project_path(name, "/delete")?).allow_long();
+        read_json(self.execute(call.with(write::plain(&json!(request)))).await?).await
+    }
+
+    /// `POST /v1/admin/projects/{name}/undelete`.
+    pub async fn undelete_environment(
+        &self,
+        name: &str,
+        request: &UndeleteEnvironmentRequest,
+    ) -> Result<ProjectChange, ClientError> {
+        let call = ApiRequest::once(Method::POST, self.project_path(name, "/undelete")?).allow_long();
         read_json(self.execute(call.with(write::plain(&json!(request)))).await?).await
     }
 

@@ -1,7 +1,7 @@
 //! Turns a denial into advice on how to get access to a project: for example, which command requests the access, which
 //! owners to ask, or what the environment was renamed to.
 
-use hyperion_vault_app::secrets::environments::project_row;
+use hyperion_vault_app::secrets::environments::{can_be_undeleted, project_row};
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::identity::IdentityKind;
 use hyperion_vault_core::mount::Mount;
@@ -10,6 +10,8 @@ use hyperion_vault_core::policy::{Denied, Operation, Principal, ProjectPermit};
 use hyperion_vault_core::project::{EnvironmentName, Project, are_nested};
 use hyperion_vault_core::shell::ShellCommand;
 
+use super::delete::remember::is_undeletable;
+use super::delete::undelete::{only_for_admins, undelete_command};
 use super::previews::NOT_GRANTED;
 use super::{ProjectSummary, Projects};
 
@@ -112,6 +114,19 @@ impl Projects {
         self.open(row).ok()?
     }
 
+    /// Tells an owner how to get back the deleted `environment`, to which `name` belonged. Creating it would take its name.
+    fn how_to_undelete(&self, caller: &Principal, name: &SecretName, environment: &str) -> Option<String> {
+        let view = self.replica.view();
+        let project = self.containing(name)?;
+        let argument = project_argument(&caller.mount, project.folder.as_str());
+        if is_undeletable(&view, &project, environment).ok()? {
+            let command = undelete_command(&argument, environment);
+            return Some(format!("{environment} was deleted; bring it back with `{command}`"));
+        }
+        let path = project.path_of(&EnvironmentName::parse(environment).ok()?).ok()?;
+        can_be_undeleted(&view, &path).ok()?.then(|| only_for_admins(&argument, environment))
+    }
+
     fn about_secret(
         &self,
         caller: &Principal,
@@ -126,6 +141,10 @@ impl Projects {
         let renames = self.renames(caller, project).ok()?;
         let mut renamed = renames.iter().filter(|change| !is_listed && change.from == path);
         let advice = match project.can_manage {
+            true if !is_listed => {
+                let undelete = self.how_to_undelete(caller, name, environment);
+                undelete.or_else(|| for_owner(caller, project, operation, rest))
+            }
             true => for_owner(caller, project, operation, rest),
             false => ask_owners(project),
         };

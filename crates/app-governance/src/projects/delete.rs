@@ -1,5 +1,10 @@
 //! Deletes a project or an environment. Its secrets can be undeleted, its credentials are revoked, and its roles are
 //! deleted or emptied. With `keep_secrets`, only its record is removed.
+//!
+//! The project remembers a deleted environment, so that an owner can undelete it as a whole.
+
+pub(super) mod remember;
+pub(super) mod undelete;
 
 use std::collections::BTreeSet;
 
@@ -8,12 +13,13 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::steps::SecretStep;
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
 use hyperion_vault_core::name::{RoleName, SecretName};
-use hyperion_vault_core::project::{Environment, EnvironmentName, Project};
+use hyperion_vault_core::project::{Environment, EnvironmentId, EnvironmentName, Project};
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::DeleteRole;
 use hyperion_vault_core::state::table::{deleted_roles, role_tokens, secrets};
 
+use self::undelete::undelete_command;
 use super::plan::{Planner, parse_environment};
 use super::roles::role_name;
 use super::{NO_SUCH_ENVIRONMENT, folder};
@@ -66,14 +72,45 @@ impl Planner<'_, '_> {
                 }
             }
         } else {
-            self.add_step("delete", format_args!("{kind} {path}"));
+            let mut whole = String::new();
+            if let Some(name) = name {
+                let record = match removed.first() {
+                    Some(recorded) => Some(recorded.clone()),
+                    None => self.record_of_unadopted(&project, name, &secrets)?,
+                };
+                let own = removed.iter().flat_map(|it| [&it.write_role, &it.read_role]);
+                let own = Vec::from_iter(own.chain(roles.iter().map(|(_, role)| role)).cloned());
+                if record.map(|record| self.remember(&mut project, record, &secrets, &own)).transpose()?
+                    == Some(true)
+                {
+                    whole = format!(", which `{}` brings back", undelete_command(&self.argument(), name));
+                }
+            }
+            self.add_step("delete", format_args!("{kind} {path}{whole}"));
+            let alone = if whole.is_empty() { ", which an admin can undelete" } else { "" };
             for secret in secrets {
-                self.add_step("delete", format_args!("secret {}, which an admin can undelete", secret.name));
+                self.add_step("delete", format_args!("secret {}{alone}", secret.name));
                 self.plan.secrets.push(SecretStep::Hide(secret.name, secret.id));
             }
             self.retire(&mut project, removed, roles, name.is_none())?;
         }
         Ok(name.map(|_| project))
+    }
+
+    /// Returns the record that a map or folder would get if it were adopted, or `None` if its name suits no role.
+    fn record_of_unadopted(
+        &self,
+        project: &Project,
+        name: &str,
+        secrets: &[Secret],
+    ) -> Result<Option<Environment>, AppError> {
+        let (name, path) = parse_environment(project, name)?;
+        let (Ok(read_role), Ok(write_role)) = (role_name(&path, "-read"), role_name(&path, "")) else {
+            return Ok(None);
+        };
+        let is_folder = secrets.iter().any(|secret| secret.name != path);
+        let id = Some(EnvironmentId::from_bytes(self.new_id()));
+        Ok(Some(Environment { id, ..Environment::new(name, is_folder, read_role, write_role) }))
     }
 
     /// Returns the secrets of the environment at `path`. If the environment is a map, secrets such as `path/other` do

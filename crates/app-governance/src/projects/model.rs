@@ -3,6 +3,7 @@
 use hyperion_vault_core::access_request::REQUESTS_SINCE;
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
 use hyperion_vault_core::project::{EnvironmentId, LAYERS_SINCE, PROJECT_SETTINGS_SINCE, PROJECTS_SINCE};
+use hyperion_vault_core::state::SAFE_DEFAULTS_SINCE;
 use zeroize::Zeroizing;
 
 /// A project, as far as the caller may see it.
@@ -142,8 +143,18 @@ pub struct OwnersChange {
 /// admin.
 pub enum Change {
     Put(PutProject),
-    Rename { environment: Option<String>, to: String },
-    Delete { environment: Option<String>, keep_secrets: bool },
+    Rename {
+        environment: Option<String>,
+        to: String,
+    },
+    Delete {
+        environment: Option<String>,
+        keep_secrets: bool,
+    },
+    /// Takes the name or the ID of a deleted environment.
+    Undelete {
+        environment: String,
+    },
     Owners(OwnersChange),
     Layers(LayersChange),
     Settings(SettingsChange),
@@ -157,6 +168,7 @@ impl Change {
             Change::Put(_) | Change::Rename { .. } | Change::Delete { .. } | Change::Owners(_) => {
                 PROJECTS_SINCE
             }
+            Change::Undelete { .. } => SAFE_DEFAULTS_SINCE,
             Change::Layers(_) => LAYERS_SINCE,
             Change::Settings(_) => PROJECT_SETTINGS_SINCE,
             Change::RequestRule(_) => REQUESTS_SINCE,

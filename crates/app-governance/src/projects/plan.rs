@@ -59,9 +59,10 @@ impl Plan<'_> {
         }
         self.digest_lines.extend(self.secrets.iter().map(|step| match step {
             SecretStep::Create(name, _) | SecretStep::Expect(name, _) => name.to_string(),
-            SecretStep::Move { id, .. } | SecretStep::MoveDeleted { id, .. } | SecretStep::Hide(_, id) => {
-                hex::encode(id.as_bytes())
-            }
+            SecretStep::Move { id, .. }
+            | SecretStep::MoveDeleted { id, .. }
+            | SecretStep::Hide(_, id)
+            | SecretStep::Undelete(_, id) => hex::encode(id.as_bytes()),
         }));
     }
 }
@@ -92,6 +93,7 @@ impl<'a, 'c> Planner<'a, 'c> {
             Change::Delete { environment, keep_secrets } => {
                 self.delete(existing()?, environment.as_deref(), *keep_secrets)?
             }
+            Change::Undelete { environment } => Some(self.undelete(before.clone(), environment)?),
             Change::Owners(change) => Some(self.change_owners(existing()?, change)?),
             Change::Layers(change) => Some(self.change_layers(existing()?, change)?),
             Change::Settings(change) => Some(self.change_settings(existing()?, change)),

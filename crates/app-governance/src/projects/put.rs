@@ -133,10 +133,11 @@ impl<'c> Planner<'_, 'c> {
             renames: None,
             expand: None,
             mask: None,
+            deleted: None,
         })
     }
 
-    fn new_id(&self) -> [u8; 16] {
+    pub(super) fn new_id(&self) -> [u8; 16] {
         let mut id = [0; 16];
         self.projects.entropy.fill(&mut id);
         id
@@ -209,6 +210,7 @@ impl<'c> Planner<'_, 'c> {
         if is_new && recorded.is_none() {
             self.check_case_conflict(project, &name)?;
             self.check_role_name_conflict(&path, claimed)?;
+            self.warn_about_deleted(project, name.as_str())?;
         }
         let is_folder = match (&recorded, &source) {
             (Some(recorded), _) => recorded.is_folder,

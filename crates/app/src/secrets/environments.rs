@@ -79,7 +79,14 @@ pub(super) fn warn_of_undeletion(view: &View, secret: &Secret) {
     let name = rest.split('/').next().unwrap_or(rest);
     let is_adoptable =
         (name != rest || secret.format == SecretFormat::Map) && EnvironmentName::parse(name).is_ok();
-    if is_adoptable && project.environment(name).is_none() {
+    if !is_adoptable || project.environment(name).is_some() {
+        return;
+    }
+    if project.remembers(secret) {
+        request::notify(format!(
+            "the environment {folder}/{name} is still deleted; `env undelete {name}` brings back its members and layers"
+        ));
+    } else {
         request::notify(format!(
             "{folder}/{name} is not an environment of {folder}, so it has no roles, layers, shares, CI logins or personal \
              overrides; an owner can adopt it with `project create -e`, and then use `project layer` and `project grant`"

@@ -7,7 +7,7 @@ use hyperion_vault_core::limits::VALUE_BYTES_MAX;
 use hyperion_vault_core::mount::{KvVersion, Mount};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::secret::{Hidden, SecretId, SecretKind, VersionNumber};
-use hyperion_vault_core::state::command::{CreateSecret, HideSecret};
+use hyperion_vault_core::state::command::{CreateSecret, HideSecret, UndeleteSecret};
 use hyperion_vault_core::state::table::{secrets, versions};
 use hyperion_vault_core::state::{Command, Refusal};
 use hyperion_vault_core::time::{Seconds, Timestamp};
@@ -40,6 +40,8 @@ pub enum SecretStep<'a> {
         has_namesake: bool,
     },
     Hide(SecretName, SecretId),
+    /// Takes the name that the secret had.
+    Undelete(SecretName, SecretId),
 }
 
 #[derive(PartialEq, Eq)]
@@ -84,6 +86,7 @@ impl SecretStep<'_> {
             }
             SecretStep::Move { from, to, .. } => vec![transfer(Action::SecretMove, from, to)],
             SecretStep::Hide(name, _) => vec![record(Action::SecretDelete, name)],
+            SecretStep::Undelete(name, _) => vec![record(Action::SecretUndelete, name)],
         }
     }
 }
@@ -150,6 +153,10 @@ impl Secrets {
                     keep_for: self.deleted_retention,
                     author: audit.author(),
                 })),
+                SecretStep::Undelete(name, id) => {
+                    commands
+                        .push(Command::UndeleteSecret(UndeleteSecret { hidden: name.hidden(id.as_bytes()) }));
+                }
             }
         }
         Ok(commands)

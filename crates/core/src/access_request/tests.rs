@@ -25,6 +25,7 @@ fn projects() -> [Project; 1] {
         renames: None,
         expand: None,
         mask: None,
+        deleted: None,
     }]
 }
 

@@ -76,7 +76,8 @@ fn classify(
 ) -> Option<ChangeKind> {
     let Some(after) = after else { return before.map(|_| ChangeKind::Deleted) };
     let Some(before) = before.filter(|before| before.id == after.id) else {
-        let is_undelete = matches!(command, Command::UndeleteSecret(_));
+        let is_undelete = matches!(command, Command::UndeleteSecret(_))
+            || matches!(command, Command::Batch(batch) if batch.undeletes());
         return Some(if is_undelete { ChangeKind::Undeleted } else { ChangeKind::Created });
     };
     if before.current != after.current {

@@ -69,7 +69,7 @@ const ANY_ACCESSOR: &str = "an accessor";
 /// An authorized request for every route, plus setup and cleanup. A few cannot succeed here: membership changes need
 /// more nodes, a restore needs a backup, share codes are random, and there are no people.
 #[rustfmt::skip]
-const SUCCESSES: [Step; 131] = [
+const SUCCESSES: [Step; 133] = [
     (Caller::Admin, "POST /v1/secrets", r#"{"name": "db/a", "kind": "automatic", "rotation_interval_secs": 86400}"#, 201, "secret.create", "db/a", 1),
     (Caller::Admin, "GET /v1/secrets", "", 200, "secret.list", "", 0),
     (Caller::Reader, "GET /v1/secrets/db/a", "", 200, "secret.read", "db/a", 1),
@@ -82,7 +82,7 @@ const SUCCESSES: [Step; 131] = [
     (Caller::Admin, "POST /v1/secrets", r#"{"name": "db/m", "kind": "manual", "data": {"a": 1}}"#, 201, "secret.create", "db/m", 1),
     (Caller::Admin, "PATCH /v1/secrets/db/m", r#"{"a": 2}"#, 200, "secret.patch", "db/m", 2),
     (Caller::Admin, "POST /v1/secrets/db/m/rollback", r#"{"version": 1}"#, 200, "secret.roll_back", "db/m", 3),
-    (Caller::AllowlistedAdmin, "POST /v1/secrets/db/a/copy", r#"{"to": "db/b"}"#, 200, "secret.copy", "db/a", 3),
+    (Caller::AllowlistedAdmin, "POST /v1/secrets/db/a/copy", r#"{"to": "db/b", "history": true}"#, 200, "secret.copy", "db/a", 3),
     (Caller::AllowlistedAdmin, "POST /v1/secrets/db/b/move", r#"{"to": "db/c"}"#, 200, "secret.move", "db/b", 3),
     (Caller::Admin, "POST /v1/secrets/db/i/import", r#"{"created_at": "2020-01-01T00:00:00Z", "updated_at": "2020-01-01T00:00:00Z", "versions": [{"version": 7, "created_at": "2020-01-01T00:00:00Z", "data": {}}]}"#, 200, "secret.import", "db/i", 7),
     (Caller::Admin, "DELETE /v1/secrets/db/c?recoverable=true", "", 204, "secret.delete", "db/c", 3),
@@ -98,6 +98,7 @@ const SUCCESSES: [Step; 131] = [
     (Caller::Admin, "DELETE /v1/shares/0", "", 404, "share.revoke", "0", 0),
     (Caller::Admin, "POST /v1/account/password", r#"{"current_password": "a", "new_password": "b"}"#, 400, "password.change", "", 0),
     (Caller::Admin, "GET /v1/admin/access?name=kept", "", 200, "access.review", "kept", 0),
+    (Caller::Admin, "POST /v1/admin/access/tokenless", r#"{"copy": {}}"#, 200, "access.review", "", 0),
     (Caller::Admin, "GET /v1/admin/access/uses?outdated=true", "", 200, "access.review", "", 0),
     (Caller::Admin, "GET /v1/admin/access/holders?role=ops", "", 200, "access.review", "ops", 0),
     (Caller::Admin, "GET /v1/admin/people", "", 200, "person.list", "", 0),
@@ -179,6 +180,7 @@ const SUCCESSES: [Step; 131] = [
     (Caller::Admin, "PATCH /v1/admin/projects/old", r#"{"owners_may_invite": true}"#, 200, "project.owners", "old", 0),
     (Caller::Admin, "POST /v1/admin/projects/old/settings", "{}", 200, "project.write", "old", 0),
     (Caller::Admin, "POST /v1/admin/projects/old/layers", r#"{"environments": ["dev"]}"#, 404, "project.write", "old", 0),
+    (Caller::Admin, "POST /v1/admin/projects/old/undelete", r#"{"environment": "dev"}"#, 404, "project.write", "old", 0),
     (Caller::Admin, "POST /v1/admin/projects/old/rename", r#"{"to": "new"}"#, 200, "project.rename", "old", 0),
     (Caller::Admin, "POST /v1/admin/projects/new/delete", "{}", 200, "project.delete", "new", 0),
     (Caller::Admin, "GET /v1/admin/lockouts", "", 200, "lockout.list", "", 0),

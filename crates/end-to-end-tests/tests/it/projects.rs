@@ -1,5 +1,6 @@
 //! The lifecycle of projects and their environments, through the native API.
 
+mod undelete;
 mod upkeep;
 
 use reqwest::Method;

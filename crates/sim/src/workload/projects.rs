@@ -1,4 +1,4 @@
-//! Creates, renames, deletes, layers and shares environments. No fault may separate an environment's record, map and roles.
+//! Creates, renames, deletes, undeletes, layers and shares environments. No fault may separate an environment's record, map and roles.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ pub(super) async fn step(client: &Client) {
     let layers = |project: &str, environment: &str, field: &str, value: &str| {
         (format!("POST {project}/layers"), json!({"environments": [environment], field: [value]}))
     };
-    let requests = match random.number(0..8) {
+    let requests = match random.number(0..9) {
         0 => vec![(format!("POST {PROJECT}/delete"), json!({"environment": name()}))],
         1 => vec![(format!("POST {PROJECT}/rename"), json!({"environment": name(), "to": name()}))],
         2 => vec![layers(PROJECT, "dev", "remove", &name())],
@@ -33,6 +33,7 @@ pub(super) async fn step(client: &Client) {
                 layers(OTHER, "prod", "add", &format!("shop/{layer}")),
             ]
         }
+        6 => vec![(format!("POST {PROJECT}/undelete"), json!({"environment": name()}))],
         _ => vec![create(PROJECT, &name())],
     };
     for (line, body) in requests {

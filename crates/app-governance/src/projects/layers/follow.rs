@@ -54,6 +54,7 @@ impl Planner<'_, '_> {
             | Change::Put(_)
             | Change::Rename { .. }
             | Change::Delete { .. }
+            | Change::Undelete { .. }
             | Change::Owners(_)
             | Change::Settings(_)
             | Change::RequestRule(_) => &[],

@@ -40,6 +40,12 @@ impl Planner<'_, '_> {
             None,
             SECRETS_MAX + 1,
         )?);
+        // A deleted environment keeps its secrets when a new one of its name is moved aside.
+        if let Some(project) =
+            self.projects.find(self.view, self.permit.folder())?.filter(|it| it.folder != *from)
+        {
+            deleted.retain(|secret| !project.remembers(secret));
+        }
         for secret in deleted {
             let name = secret.name.visible();
             let can_move = self.plan.secrets.len() + live.len() < SECRETS_MAX && secret.pending().is_none();

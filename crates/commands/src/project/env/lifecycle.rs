@@ -1,4 +1,4 @@
-//! `env create`, `env rename` and `env delete`.
+//! `env create`, `env rename`, `env delete` and `env undelete`.
 
 use anyhow::ensure;
 use clap::{Args, Subcommand};
@@ -6,6 +6,7 @@ use hyperion_vault_api::client::Client;
 use hyperion_vault_api::previews::PreviewRequest;
 use hyperion_vault_api::projects::{
     DeleteProjectRequest, EnvironmentRequest, ProjectChange, PutProjectRequest, RenameProjectRequest,
+    UndeleteEnvironmentRequest,
 };
 use hyperion_vault_formats::Entries;
 
@@ -23,6 +24,7 @@ pub(super) enum Lifecycle {
     Create(CreateArgs),
     Rename(RenameArgs),
     Delete(DeleteArgs),
+    Undelete(UndeleteArgs),
 }
 
 /// Create an environment and its roles.
@@ -75,6 +77,20 @@ pub(super) struct DeleteArgs {
     options: ChangeOptions,
 }
 
+/// Bring back a deleted environment, with its history, layers and members.
+///
+/// The tokens and CI logins that the deletion revoked stay revoked.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault env undelete demo")]
+pub(super) struct UndeleteArgs {
+    /// Name of the environment, or its ID if several had that name
+    #[arg(value_parser = parse_environment)]
+    name: String,
+    #[command(flatten)]
+    options: ChangeOptions,
+}
+
 impl Lifecycle {
     pub(super) async fn run(
         &self,
@@ -86,6 +102,7 @@ impl Lifecycle {
             Lifecycle::Create(args) => create(client, project.name()?, args).await,
             Lifecycle::Rename(args) => rename(client, project, remote, args).await,
             Lifecycle::Delete(args) => delete(client, project, args).await,
+            Lifecycle::Undelete(args) => undelete(client, project.name()?, args).await,
         }
     }
 }
@@ -176,6 +193,14 @@ async fn delete(client: &Client, project: &Project, args: &DeleteArgs) -> anyhow
         warn_if_default(project, &args.name);
     }
     Ok(())
+}
+
+async fn undelete(client: &Client, project: &str, args: &UndeleteArgs) -> anyhow::Result<()> {
+    let send = async |client: &Client, dry_run: bool| {
+        let request = UndeleteEnvironmentRequest { environment: args.name.clone(), dry_run };
+        client.undelete_environment(project, &request).await
+    };
+    args.options.run(client, None, send).await.map(drop)
 }
 
 fn warn_if_default(project: &Project, gone: &str) {

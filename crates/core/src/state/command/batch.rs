@@ -7,7 +7,7 @@ use super::{Command, ReserveUse, conditional};
 use crate::auth::SettingKind;
 use crate::project::PROJECTS_SINCE;
 use crate::state::apply::dispatch;
-use crate::state::{Effect, Outcome, Overlay, Rows, RowsMut, StateFault};
+use crate::state::{Effect, Outcome, Overlay, Rows, RowsMut, SAFE_DEFAULTS_SINCE, StateFault};
 use crate::time::Timestamp;
 
 /// The number of [`Command::Batch`] in the encoding.
@@ -48,7 +48,7 @@ impl Batch {
             | C::DeleteRole(_) | C::IssueToken(_) | C::IssueMarkedToken(_) | C::RevokeToken(_)
             | C::RevokeServiceToken(_) | C::PutClusterSetting(_) | C::DeleteClusterSetting(_) | C::DeleteAuthMount(_)
             | C::AddSecretId(_) | C::RemoveSecretId(_) | C::ChangeIdentities(_) | C::PutPolicy(_)
-            | C::DeletePolicy(_) | C::PutOneTime(_)
+            | C::DeletePolicy(_) | C::PutOneTime(_) | C::UndeleteSecret(_)
         );
         steps.iter().all(is_step).then_some(Batch { steps })
     }
@@ -90,8 +90,14 @@ impl Batch {
                 .all(|kind| matches!(kind, Some(SettingKind::AccessEvent | SettingKind::Destination)))
     }
 
+    /// A batch that undeletes secrets creates none.
+    pub(in crate::state) fn undeletes(&self) -> bool {
+        self.steps.iter().any(|step| matches!(step, Command::UndeleteSecret(_)))
+    }
+
     pub(super) fn level(&self) -> u32 {
-        self.steps.iter().map(Command::level).fold(PROJECTS_SINCE, u32::max)
+        let own = if self.undeletes() { SAFE_DEFAULTS_SINCE } else { PROJECTS_SINCE };
+        self.steps.iter().map(Command::level).fold(own, u32::max)
     }
 
     pub(super) fn reserve_use(&self, rows: &dyn Rows) -> Result<ReserveUse, StateFault> {

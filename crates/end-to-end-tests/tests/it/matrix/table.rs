@@ -3,7 +3,7 @@
 use super::Access;
 
 /// The required authorization for every route.
-pub(super) const TABLE: [(&str, Access); 131] = [
+pub(super) const TABLE: [(&str, Access); 133] = [
     ("POST /v1/secrets", Access::Rule),
     ("GET /v1/secrets", Access::Token),
     ("GET /v1/secrets/{name}", Access::Reader),
@@ -30,6 +30,7 @@ pub(super) const TABLE: [(&str, Access); 131] = [
     ("GET /v1/admin/access", Access::Admin),
     ("GET /v1/admin/access/holders", Access::Admin),
     ("POST /v1/admin/access/kept", Access::Admin),
+    ("POST /v1/admin/access/tokenless", Access::Admin),
     ("GET /v1/admin/access/uses", Access::Admin),
     ("GET /v1/admin/people", Access::Admin),
     ("POST /v1/admin/people/disable", Access::Admin),
@@ -112,6 +113,7 @@ pub(super) const TABLE: [(&str, Access); 131] = [
     ("POST /v1/admin/projects/{name}/settings", Access::Admin),
     ("POST /v1/admin/projects/{name}/rename", Access::Admin),
     ("POST /v1/admin/projects/{name}/delete", Access::Admin),
+    ("POST /v1/admin/projects/{name}/undelete", Access::Admin),
     ("GET /v1/admin/lockouts", Access::Admin),
     ("DELETE /v1/admin/lockouts/{name}", Access::Admin),
     ("GET /v1/admin/cluster", Access::Admin),

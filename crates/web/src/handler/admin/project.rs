@@ -108,7 +108,7 @@ async fn show_tab(request: &Request<'_>, call: &mut Call) -> HandlerResult {
     let tab = tab.ok_or(AppError::NotFound("no such page"))?;
     let mut page = request.tab_page(tab, call);
     match tab {
-        Tab::Environments => overview::fill(request, &mut page, call.is_read_address_allowed()).await,
+        Tab::Environments => overview::fill(request, &mut page, call.is_read_address_allowed()).await?,
         Tab::Layers => layers::fill(request, &mut page),
         Tab::Access => members::fill(request, &mut page).await?,
         Tab::Requests => request_rules::fill(request, &mut page)?,

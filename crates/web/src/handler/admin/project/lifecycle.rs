@@ -37,6 +37,7 @@ enum Task {
     Copy,
     Rename,
     Delete,
+    Undelete,
     AddOwner,
     RemoveOwner,
     Invitations(bool),
@@ -55,6 +56,7 @@ impl Task {
             "copy" => Task::Copy,
             "rename" => Task::Rename,
             "delete" => Task::Delete,
+            "undelete" => Task::Undelete,
             "add-layer" => Task::Layers(LayerTask::Add),
             "remove-layer" => Task::Layers(LayerTask::Remove),
             "share" => Task::Layers(LayerTask::Share),
@@ -75,6 +77,7 @@ impl Task {
             Task::Copy => "Copy",
             Task::Rename => "Rename",
             Task::Delete => "Delete",
+            Task::Undelete => "Restore",
             Task::Layers(task) => task.label(),
             Task::RequestRule => "Save",
             Task::AddOwner => "Add owner",
@@ -92,6 +95,7 @@ impl Task {
             Task::Copy => (Action::ProjectWrite, NoticeKind::Copied, Tab::Environments),
             Task::Rename => (Action::ProjectRename, NoticeKind::Renamed, Tab::Environments),
             Task::Delete => (Action::ProjectDelete, NoticeKind::Deleted, Tab::Environments),
+            Task::Undelete => (Action::ProjectWrite, NoticeKind::Undeleted, Tab::Environments),
             Task::Layers(_) => (Action::ProjectWrite, NoticeKind::Saved, Tab::Layers),
             Task::RequestRule => (Action::ProjectWrite, NoticeKind::Saved, Tab::Requests),
             Task::AddOwner | Task::RemoveOwner | Task::Invitations(_) => {
@@ -157,6 +161,7 @@ pub(super) async fn change(request: &Request<'_>, call: &mut Call) -> HandlerRes
         _ if tab == Tab::Layers => ("Layers", task.label().to_owned()),
         Some(name) if tab == Tab::Requests => ("Request settings", format!("Requests for {name}")),
         _ if task == Task::Create => ("Environment", "New environment".to_owned()),
+        _ if task == Task::Undelete => ("Environment", "Restore environment".to_owned()),
         Some(name) => ("Environment", format!("{} environment {name}", task.label())),
         None => ("Project", format!("{} project {}", task.label(), request.project.name)),
     };
@@ -175,7 +180,7 @@ pub(super) async fn change(request: &Request<'_>, call: &mut Call) -> HandlerRes
         Task::Layers(task) => task.inputs(request),
         Task::RequestRule => request_rules::inputs(request)?,
         Task::AddOwner => members::grantee_inputs(),
-        Task::Adopt | Task::Delete | Task::RemoveOwner | Task::Invitations(_) => Vec::new(),
+        Task::Adopt | Task::Delete | Task::Undelete | Task::RemoveOwner | Task::Invitations(_) => Vec::new(),
     };
     let mut page = request.form_page(tab, title, call);
     if !inputs.is_empty() {
@@ -213,6 +218,7 @@ fn plan(request: &Request<'_>, task: Task, form: &Form) -> Planned {
         }
         Task::Rename => Change::Rename { environment, to: form.required_name()?.to_owned() },
         Task::Delete => Change::Delete { environment, keep_secrets: form.text("secrets") == "keep" },
+        Task::Undelete => Change::Undelete { environment: request.query.text("name").to_owned() },
         Task::Layers(task) => Change::Layers(task.change(&request.query, form)?),
         Task::RequestRule => {
             Change::RequestRule(request_rules::change(request.query.text("environment"), form)?)

@@ -1,5 +1,6 @@
 //! A project's first tab: its problems and environments.
 
+use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::projects::EnvironmentSummary;
 
 use super::{Request, environment_address};
@@ -11,7 +12,11 @@ fn changes(may_copy: bool) -> impl Iterator<Item = (&'static str, &'static str)>
     may_copy.then_some(("copy", "Copy")).into_iter().chain([("rename", "Rename"), ("delete", "Delete")])
 }
 
-pub(super) async fn fill(request: &Request<'_>, page: &mut AdminPage, may_copy: bool) {
+pub(super) async fn fill(
+    request: &Request<'_>,
+    page: &mut AdminPage,
+    may_copy: bool,
+) -> Result<(), AppError> {
     let problems = request.ui.problems.of_project(&request.permit).await;
     if !problems.is_empty() {
         page.blocks.push(Block::Alerts(problems.into_iter().map(|problem| Alert { problem }).collect()));
@@ -33,6 +38,22 @@ pub(super) async fn fill(request: &Request<'_>, page: &mut AdminPage, may_copy: 
         empty: "This project has no environments yet.",
         links: vec![request.link("New environment", &[("do", "new-environment")])],
     }));
+    let deleted = request.ui.projects.undeletable(&request.permit)?;
+    let rows = Vec::from_iter(deleted.iter().rev().map(|deleted| {
+        let mut row = Row::new(Link::plain(&deleted.name), [page.frame.at(&deleted.deleted_at)]);
+        let link = request.link("Restore", &[("do", "undelete"), ("name", &deleted.id.to_string())]);
+        row.cells.push(vec![link.styled(LinkStyle::Button)]);
+        row
+    }));
+    if !rows.is_empty() {
+        page.blocks.push(Block::Table(Table {
+            title: "Deleted environments",
+            columns: &["Name", "Deleted, UTC", "Actions"],
+            rows,
+            ..Table::default()
+        }));
+    }
+    Ok(())
 }
 
 fn row(request: &Request<'_>, environment: &EnvironmentSummary, may_copy: bool) -> Row {
