@@ -102,7 +102,11 @@ async fn expect_conformance(kind: ProviderKind, subject: Subject) {
     }
     let ring = KeyRing::new(Arc::clone(&subject.backend), vec![subject.replacement]);
     let steps: Vec<_> = check(&ring).await.into_iter().flat_map(|check| check.steps).collect();
-    let expected = if subject.backend.kind() == ProviderKind::Aws { 10 } else { 9 };
+    let expected = match subject.backend.kind() {
+        ProviderKind::Aws => 10,
+        ProviderKind::Gcp | ProviderKind::Azure => 7,
+        ProviderKind::Pkcs11 | ProviderKind::Transit | ProviderKind::Local => 9,
+    };
     assert!(steps.len() == expected && steps.iter().all(|step| step.result.is_ok()), "{steps:?}");
     if let Some(remote) = &subject.remote {
         missing_key_is_not_retried(&remote.missing).await;

@@ -67,7 +67,13 @@ async fn begin(task: Task, mut settings: Settings) -> anyhow::Result<Option<Serv
         Task::Try => return Ok(Some(start(settings).await?)),
         Task::Create => {
             settings.backup.is_read_only = true;
-            start(settings).await?.stop().await?;
+            let server = start(settings).await?;
+            // If this takes too long, the next task reports the failure.
+            let deadline = Instant::now() + TOKEN_TIMEOUT;
+            while server.is_initializing() && Instant::now() < deadline {
+                sleep(POLL_INTERVAL).await;
+            }
+            server.stop().await?;
         }
         Task::Serve => {
             let request = admin_recovery_path(&settings.storage.state_file);

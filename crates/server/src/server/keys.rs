@@ -31,7 +31,7 @@ use hyperion_vault_kms::{
 use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
-use super::Components;
+use super::{Components, Server};
 use crate::adapters::kms_metrics::KmsMetrics;
 use crate::adapters::peers::RaftPeers;
 use crate::config::{self, Provider, Settings};
@@ -58,6 +58,8 @@ pub(super) struct KeyManagement {
     pub(super) for_passes: Arc<BranchKeyProvider>,
     pub(super) for_rewrapping: Arc<dyn KeyProvider>,
     pub(super) uses_branch_keys: bool,
+    /// Whether the master key is lost at exit. The settings cannot tell once their keys have been moved out.
+    pub(super) is_temporary: bool,
     pub(super) cache_ttl: Duration,
     /// `None` if no key is unwrapped early.
     pub(super) early: Option<Arc<EarlyUnwrapper>>,
@@ -78,6 +80,7 @@ impl KeyManagement {
         (replica, peers): (&Arc<Replica>, Arc<dyn Peers>),
         grants: &Arc<GrantVerifier>,
     ) -> KeyManagement {
+        let is_temporary = !settings.is_persistent();
         let ring = key_ring(settings, entropy, Some(observer));
         let guard = |backend: &Arc<dyn Backend>| guarded(Arc::clone(backend), replica);
         let ring = Arc::new(KeyRing::new(guard(ring.current()), ring.others().iter().map(guard).collect()));
@@ -95,6 +98,7 @@ impl KeyManagement {
             settings.unwraps_early && (is_remote(ring.current()) || ring.others().iter().any(is_remote))
         });
         KeyManagement {
+            is_temporary,
             early: early.map(|early| Arc::new(early.with_share(Arc::clone(&share)))),
             sample: Arc::new(KeySample::new(Arc::clone(replica), Arc::clone(&for_scans) as Arc<_>)),
             for_requests: with_branch_keys(Arc::clone(&cached) as Arc<_>),
@@ -154,6 +158,14 @@ impl Components {
                 stop: stop.clone(),
             }))
         })
+    }
+}
+
+impl Server {
+    /// Whether the node is still trying to create or unwrap the integrity key, as it is until it has an access token.
+    #[must_use]
+    pub fn is_initializing(&self) -> bool {
+        self.bootstrap.as_ref().is_some_and(|task| !task.is_finished())
     }
 }
 

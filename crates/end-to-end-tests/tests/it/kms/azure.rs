@@ -12,7 +12,7 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::branch_keys::settled;
-use super::verify::expect_report;
+use super::verify::{expect_report, start_verification};
 use super::{create, expect_value, readiness, rewrap};
 use crate::offline_storage::open_node;
 use crate::terminal::{expect_code, run};
@@ -187,7 +187,7 @@ async fn rewrapping_and_verification_make_at_most_ten_calls_a_second() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_verification_waits_while_others_use_up_the_quota() {
     let azure = Azure::start();
     let mut vault = prepare(&azure);
@@ -195,14 +195,10 @@ async fn a_verification_waits_while_others_use_up_the_quota() {
     vault.resume();
     create(&vault, "a", "v").await;
     azure.state().quota = Some(0);
-    std::thread::scope(|scope| {
-        let verified = scope.spawn(|| run(&vault, &["kms", "verify"]));
-        while azure.state().over_quota < 3 && !verified.is_finished() {
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        azure.state().quota = None;
-        expect_code(&verified.join().unwrap(), 0, "2 of 2 keys");
-    });
+    let verification = start_verification(&vault);
+    until("calls are throttled", async || (azure.state().over_quota >= 3).then_some(())).await;
+    azure.state().quota = None;
+    expect_code(&verification.wait_with_output().unwrap(), 0, "2 of 2 keys");
 }
 
 /// Its first version looks like a rotation of the purged key.

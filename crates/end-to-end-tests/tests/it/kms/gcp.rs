@@ -4,7 +4,7 @@ use hyperion_vault_fixtures::gcp::{Google, KEY};
 use hyperion_vault_fixtures::wait::until;
 
 use super::branch_keys::settled;
-use super::verify::expect_report;
+use super::verify::{expect_report, start_verification};
 use super::{create, expect_value, rewrap};
 use crate::terminal::{expect_code, run};
 use crate::vault::Vault;
@@ -103,7 +103,7 @@ async fn the_primary_version_is_not_called_safe_while_google_answers_with_the_fo
 }
 
 /// Slow because a verification watches Google's answers for the whole delay.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_version_is_safe_after_the_delay_unless_it_returns_during_the_verification() {
     let google = Google::start();
     let vault = start(&google, &[(DELAY, "3")]);
@@ -118,14 +118,10 @@ async fn a_version_is_safe_after_the_delay_unless_it_returns_during_the_verifica
     google.lag_behind(KEY, Some(2));
     let calls = || google.state().requests.len();
     let before = calls();
-    std::thread::scope(|scope| {
-        let report = scope.spawn(verify);
-        // The first five calls find the current version, unwrap both keys and begin the watch.
-        while calls() < before + 5 && !report.is_finished() {
-            std::thread::sleep(std::time::Duration::from_millis(20));
-        }
-        google.lag_behind(KEY, None);
-        let report = report.join().unwrap();
-        assert!(report.contains("cryptoKeyVersions/1: current"), "{report}");
-    });
+    let verification = start_verification(&vault);
+    // Five calls find the current version, unwrap both keys and begin the watch.
+    until("the verification watches", async || (calls() >= before + 5).then_some(())).await;
+    google.lag_behind(KEY, None);
+    let report = String::from_utf8(verification.wait_with_output().unwrap().stdout).unwrap();
+    assert!(report.contains("cryptoKeyVersions/1: current"), "{report}");
 }

@@ -1,6 +1,7 @@
 //! `kms verify`, and master keys that are not what their names say.
 
 use std::fs;
+use std::process::{Child, Stdio};
 
 use hyperion_vault_fixtures::openbao::OpenBao;
 use reqwest::Method;
@@ -45,6 +46,11 @@ pub(super) fn expect_report(vault: &Vault, code: i32, parts: &[&str]) {
         output.status.code() == Some(code) && parts.iter().all(|part| report.contains(part)),
         "{output:?}"
     );
+}
+
+pub(super) fn start_verification(vault: &Vault) -> Child {
+    let mut command = crate::terminal::command(vault, &["kms", "verify"]);
+    command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
 async fn expect_write_refused(vault: &Vault) {

@@ -254,12 +254,13 @@ fn chooses_branch_keys_only_for_a_key_in_an_hsm() {
     assert!(!plan(&azure.key_url("master"), "").contains("BRANCH_KEYS"));
 }
 
-/// Regression: some steps waited 1.5 s for their one token. Slow because each process of the setup gets a token.
+/// Regression: some steps waited 1.5 s for a token, and one as long as a call may take. Slow because each process of the
+/// setup gets its own token.
 #[test]
 fn setup_waits_for_slow_access_tokens() {
     let azure = Azure::start();
     let google = Google::start();
-    azure.state().login_delay = Duration::from_secs(2);
+    azure.state().login_delay = Duration::from_secs(5);
     google.state().token_delay = Duration::from_secs(2);
     let machine = Machine::new();
     machine.write("vault.env", &endpoints([google.settings(), azure.environment()].concat()));
