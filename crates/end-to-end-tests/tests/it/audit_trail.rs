@@ -180,7 +180,7 @@ const SUCCESSES: [Step; 133] = [
     (Caller::Admin, "PATCH /v1/admin/projects/old", r#"{"owners_may_invite": true}"#, 200, "project.owners", "old", 0),
     (Caller::Admin, "POST /v1/admin/projects/old/settings", "{}", 200, "project.write", "old", 0),
     (Caller::Admin, "POST /v1/admin/projects/old/layers", r#"{"environments": ["dev"]}"#, 404, "project.write", "old", 0),
-    (Caller::Admin, "POST /v1/admin/projects/old/undelete", r#"{"environment": "dev"}"#, 404, "project.write", "old", 0),
+    (Caller::Admin, "POST /v1/admin/projects/old/undelete", r#"{"environment": "dev"}"#, 400, "project.write", "old", 0),
     (Caller::Admin, "POST /v1/admin/projects/old/rename", r#"{"to": "new"}"#, 200, "project.rename", "old", 0),
     (Caller::Admin, "POST /v1/admin/projects/new/delete", "{}", 200, "project.delete", "new", 0),
     (Caller::Admin, "GET /v1/admin/lockouts", "", 200, "lockout.list", "", 0),

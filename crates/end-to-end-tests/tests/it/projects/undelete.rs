@@ -27,6 +27,10 @@ impl<'a> Shop<'a> {
 
     async fn person(&self, name: &str) -> Caller<'a> {
         expect_code(&run_piped(self.admin.0, &["user", "create", name, "--path", "staff"], PASSWORD), 0, "");
+        self.log_in(name).await
+    }
+
+    async fn log_in(&self, name: &str) -> Caller<'a> {
         let password = json!({"password": PASSWORD});
         let login = self.admin.send(&format!("POST auth/staff/login/{name}"), password, 200).await;
         Caller(self.admin.0, login["auth"]["client_token"].as_str().unwrap().to_owned())
@@ -260,7 +264,7 @@ async fn a_folder_returns_after_an_admins_undelete_a_rename_and_a_restore() {
         admin.send(&format!("POST secret/data/shop/files/{name}"), json!({"data": {"KEY": name}}), 200).await;
     }
     admin.send("PUT @/shop", json!({"adopt": true}), 200).await;
-    let bob = shop.member("bob", json!({"files": "read"})).await;
+    shop.member("bob", json!({"files": "read"})).await;
     admin.send("DELETE secrets/shop/files/earlier?recoverable=true", Value::Null, 204).await;
     shop.change("delete", "files", 200).await;
     let undelete = run(&vault, &["secret", "undelete", "shop/files/a"]);
@@ -269,6 +273,7 @@ async fn a_folder_returns_after_an_admins_undelete_a_rename_and_a_restore() {
     assert_eq!(restore(&vault, "", backup(&vault).await).await.status(), 204);
 
     admin.send("POST @/store/undelete", json!({"environment": "files"}), 200).await;
+    let bob = shop.log_in("bob").await;
     assert_eq!(bob.value("store/files/a").await, "a");
     assert_eq!(bob.value("store/files/b").await, "b");
     bob.get("secret/data/store/files/earlier", 404).await;

@@ -70,16 +70,6 @@ async fn an_id_survives_every_change_and_is_never_reused() {
     let swapped = ids(&vault, "store").await;
     assert_eq!([&swapped["dev"], &swapped["prod"]], [&first["prod"], &first["dev"]]);
     admin.ok("project rename store shop --yes");
-    admin.ok("env delete qa --in shop --yes");
-
-    let mut seen = vec![swapped["qa"].clone()];
-    for _ in 0..2 {
-        admin.ok("env create qa --in shop");
-        let id = ids(&vault, "shop").await["qa"].clone();
-        assert!(id.is_string() && !seen.contains(&id), "{id}");
-        seen.push(id);
-        admin.ok("env delete qa --in shop --yes");
-    }
 
     // A widened role is replaced.
     admin.ok("role edit shop-dev --allow read:other");
@@ -95,6 +85,17 @@ async fn an_id_survives_every_change_and_is_never_reused() {
         restorer.ok("restore all.jsonl --yes");
         assert_eq!(who(&restorer, "prod"), "dev");
         assert_eq!(ids(&new, "shop").await, shown);
+    }
+
+    admin.ok("env delete qa --in shop --yes");
+
+    let mut seen = vec![swapped["qa"].clone()];
+    for _ in 0..2 {
+        admin.ok("env create qa --in shop");
+        let id = ids(&vault, "shop").await["qa"].clone();
+        assert!(id.is_string() && !seen.contains(&id), "{id}");
+        seen.push(id);
+        admin.ok("env delete qa --in shop --yes");
     }
 }
 
@@ -252,7 +253,7 @@ fn commands_on_secrets_name_what_stays_behind() {
     admin.expect("secret mv aside shop/prod", 0, "the holders of shop-prod and shop-prod-read can read it");
     admin.expect("delete secret/metadata/shop/dev --yes", 0, "shop/dev was a layer");
     admin.ok("env delete prod --in shop --yes");
-    admin.expect("secret undelete shop/prod", 0, "has no roles, layers");
+    admin.expect("secret undelete shop/prod", 0, "`env undelete prod` brings back its members and layers");
 }
 
 #[tokio::test]
