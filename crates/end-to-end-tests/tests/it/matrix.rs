@@ -61,6 +61,7 @@ fn granted(route: &Route) -> u16 {
         | Endpoint::ChangeProjectSettings
         | Endpoint::RenameProject
         | Endpoint::DeleteProject
+        | Endpoint::UndeleteEnvironment
         | Endpoint::UnsilenceProblem
         | Endpoint::DisablePerson
         | Endpoint::EnablePerson
@@ -308,6 +309,7 @@ impl Matrix {
             }
             Endpoint::ImportSecret => (path(&secret), crate::relocation::import::one_version("material")),
             Endpoint::UndeleteSecret => (path(&self.deleted(&secret).await), json!({})),
+            Endpoint::UndeleteEnvironment => (path(&name), json!({"environment": "dev"})),
             Endpoint::CreateShare => (path(""), json!({"value": "material"})),
             Endpoint::OpenShare => (path(""), json!({"code": self.share().await})),
             Endpoint::CreateRole => (path(""), json!({"name": name})),
