@@ -115,7 +115,7 @@ async fn work_through_week(vault: Vault, home: TempDir) {
     // Offboarding.
     admin.expect("user offboard grace --yes", 0, "shop/db");
     grace.expect("secret get shop/db", 4, "");
-    admin.piped("write auth/userpass/login/grace password=-", "her own", 4, "disabled");
+    admin.piped("write auth/userpass/login/grace password=-", "her very own", 4, "disabled");
     admin.ok("secret rotate shop/db");
     admin.expect("user offboard grace --yes", 0, "no secret to change");
     assert!(!database.can_log_in("app", known.trim()));
