@@ -37,6 +37,7 @@ const ADDRESSES: &[&str] = &[
     "/ui/new-policy",
     "/ui/new-role",
     "/ui/new-token",
+    "/ui/once",
     "/ui/password",
     "/ui/person",
     "/ui/policies/…",

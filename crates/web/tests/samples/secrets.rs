@@ -114,7 +114,7 @@ fn deleted(text: Text) -> Secrets {
         deleted_at: ago(days * DAY),
         deleted_by: text("orders-release"),
         purge_at: ahead((30 - days) * DAY),
-        restoration: if days % 2 == 0 { Restoration::NameInUse } else { Restoration::Possible },
+        restoration: if days.is_multiple_of(2) { Restoration::NameInUse } else { Restoration::Possible },
     };
     let mut folder = folder(text, text("orders-api/prod"), Vec::new());
     folder.deleted =
