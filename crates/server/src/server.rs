@@ -359,7 +359,8 @@ impl Components {
         let secrets =
             Secrets::new(Arc::clone(&replica), Arc::clone(&envelopes), settings.workers.rotation_enabled)
                 .with_deleted_retention(settings.workers.deleted_keep);
-        let backups = backups::backups(settings, &replica, &grants, &keys.ring, &entropy, &engines);
+        let backups = backups::backups(settings, &replica, &grants, &keys.ring, &entropy, &engines)
+            .with_envelopes(Arc::clone(&envelopes));
         let request_ids = RequestIds::new(Arc::clone(&entropy));
         let secret_mounts = Arc::new(SecretMounts::new(
             Arc::clone(&replica),

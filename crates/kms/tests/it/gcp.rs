@@ -206,9 +206,9 @@ async fn throttling_differs_from_an_outage() {
 async fn a_former_key_needs_only_the_permission_to_decrypt() {
     let google = Google::start();
     let keys = provider(&google, KEY);
-    google.grant(KEY, &gcp::PERMISSIONS[1..]);
+    google.grant(KEY, &PERMISSIONS[1..]);
     keys.test_unwrap().unwrap().await.unwrap();
-    google.grant(KEY, &gcp::PERMISSIONS[..1]);
+    google.grant(KEY, &PERMISSIONS[..1]);
     expect_refusal(keys.test_unwrap().unwrap().await, &["useToDecrypt"]);
 }
 

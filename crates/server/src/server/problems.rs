@@ -121,7 +121,7 @@ impl Components {
             Arc::new(KeyProblems {
                 replica: Arc::clone(&self.replica),
                 recovery: self.keys.recovery.clone(),
-                is_master_key_temporary: !settings.keys.is_persistent(),
+                is_master_key_temporary: self.keys.is_temporary,
             }),
             Arc::new(BackupProblems {
                 replica: Arc::clone(&self.replica),

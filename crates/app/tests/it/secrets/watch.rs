@@ -39,7 +39,7 @@ fn start() -> (Arc<Member>, Arc<Watches>) {
 async fn open(watches: &Arc<Watches>) -> Result<Watch, AppError> {
     let role = Role::built_in(Timestamp::EPOCH).unwrap();
     let admin = Principal::from_role(TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"), &role);
-    let watcher = Watcher { principal: Some(admin), reads_by_address: false };
+    let watcher = Watcher { principal: Some(admin), reads_by_address: None };
     let query = WatchQuery { mount: Mount::default(), prefixes: Vec::new(), after: None };
     watches.open(query, Box::new(move || Ok(watcher.clone()))).await
 }

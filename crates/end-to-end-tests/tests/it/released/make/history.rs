@@ -20,7 +20,7 @@ pub(super) async fn fill(vault: &Vault) {
         ("secret/delete/app/config", json!({"versions": [2]}), 204),
         ("secret/destroy/app/config", json!({"versions": [3]}), 204),
         ("secrets/app/config/rollback", json!({"version": 1}), 200),
-        ("secrets/app/config/copy", json!({"to": "app/copy"}), 200),
+        ("secrets/app/config/copy", json!({"to": "app/copy", "history": true}), 200),
         (
             "secret/metadata/app/config",
             json!({"cas_required": true, "custom_metadata": {"owner": "shop"}}),
