@@ -77,25 +77,17 @@ pub(super) struct FactsPart<'a> {
     all: &'a [(String, String)],
 }
 
-/// A button of the CSS class `class`, and the dialog `id` that it opens, whose form posts to `address`.
-pub(super) fn confirmed<'a>(
-    frame: &'a Frame,
-    action: &'a Confirmed,
-    id: &'a str,
-    class: &'a str,
-    address: &'a str,
-) -> Safe<ConfirmedPart<'a>> {
-    Safe(ConfirmedPart { frame, action, id, class, address })
+/// A button of the CSS class `class`, and the dialog `id` that it opens, which submits the enclosing form.
+pub(super) fn confirmed<'a>(action: &'a Confirmed, id: &'a str, class: &'a str) -> Safe<ConfirmedPart<'a>> {
+    Safe(ConfirmedPart { action, id, class })
 }
 
 #[derive(Template)]
 #[template(path = "parts/confirmed.html")]
 pub(super) struct ConfirmedPart<'a> {
-    frame: &'a Frame,
     action: &'a Confirmed,
     id: &'a str,
     class: &'a str,
-    address: &'a str,
 }
 
 /// `id` distinguishes the dialogs of this table from those of other tables. Their forms post to `address`.
@@ -130,6 +122,10 @@ pub(super) struct TablePart<'a> {
 }
 
 impl TablePart<'_> {
+    fn has_actions(&self) -> bool {
+        self.rows.iter().any(|row| row.action.is_some())
+    }
+
     /// The heading that a narrow screen shows in front of a cell.
     fn column(&self, index: &usize) -> &str {
         self.columns.get(*index).copied().unwrap_or_default()
