@@ -18,7 +18,6 @@ mod grants;
 mod imported_crls;
 mod inventory;
 mod leavers;
-mod level;
 mod live_safeguards;
 mod mount_keys;
 mod mount_retention;

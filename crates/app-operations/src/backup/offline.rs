@@ -11,7 +11,6 @@ use hyperion_vault_crypto::IntegrityKey;
 use hyperion_vault_kms::Identities;
 
 use super::format::BackupWriter;
-use super::level::required_level;
 use super::recover::{RecoverError, recover_integrity_key};
 use super::take::{WalkError, header};
 
@@ -38,7 +37,7 @@ pub fn back_up_offline(
     identities: &Identities,
     out: impl Write,
 ) -> Result<(), OfflineError> {
-    let mut header = header(view, log_index)
+    let header = header(view, log_index)
         .map_err(|error| OfflineError::State(error.detail().unwrap_or_default().to_owned()))?;
     let data_key = recover_integrity_key(&header, identities).map_err(|error| match error {
         RecoverError::NoCopies => OfflineError::NoCopies,
@@ -46,9 +45,6 @@ pub fn back_up_offline(
     })?;
     let key = Arc::new(IntegrityKey::from_data_key(&data_key));
     let keys = KeySet::open(Arc::clone(&key), header.integrity_key.ring.as_ref());
-    if let Some(keys) = &keys {
-        header.feature_level = required_level(&**view, keys).map_err(io::Error::other)?;
-    }
     let mut writer = BackupWriter::begin(out, &header)?;
     let visit = &mut |record| Ok(writer.record(&record)?);
     let walked = match &keys {

@@ -15,7 +15,6 @@ use hyperion_vault_core::state::table::{branch_keys, meta};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use super::format::{ArchiveWriter, BackupWriter, Counts, Header};
-use super::level::required_level;
 use super::{BackupName, Backups, Reason, not_initialized};
 
 /// Size of each chunk sent to the client.
@@ -121,8 +120,7 @@ pub(super) fn header(view: &View, log_index: u64) -> Result<Header, AppError> {
 
 impl BackupSnapshot {
     /// Writes the entire backup. Blocks the calling thread.
-    pub(crate) fn write(mut self, out: impl Write) -> io::Result<()> {
-        self.header.feature_level = required_level(&*self.view, &self.keys).map_err(io::Error::other)?;
+    pub(crate) fn write(self, out: impl Write) -> io::Result<()> {
         let mut writer = BackupWriter::begin(out, &self.header)?;
         walk_unbundled(&*self.view, &self.keys, &mut |record| Ok(writer.record(&record)?))
             .map_err(WalkError::into_io)?;

@@ -8,7 +8,6 @@ use super::caller::Caller;
 use super::cases::CASES;
 use super::fixture::{CANARY, Fixture, State};
 use super::{disagreements, policy};
-use crate::backup::{backup, stated_level};
 use crate::engines::{create_token, mount, send};
 use crate::terminal::command;
 use crate::vault::{ADMIN, Vault, expect};
@@ -70,9 +69,7 @@ async fn only_a_wrapped_request_to_the_vault_api_is_allowed() {
     let response = expect(wrapped(&format!("POST /v1/transit/decrypt/key {batch}"), "1m"), 200).await;
     assert_eq!(unwrapped(vault, &response).await["batch_results"][0]["plaintext"], "YQ==");
 
-    assert_eq!(stated_level(&backup(vault).await), WRAPPING_LIMITS_SINCE);
     write_policy(vault, "# min_wrapping_ttl = 60\npath \"secret/*\" { capabilities = [\"read\"] }").await;
-    assert!(stated_level(&backup(vault).await) < WRAPPING_LIMITS_SINCE);
     assert!(caller.expect("GET /v1/secrets/app/db", 200).await.contains(CANARY));
 }
 

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::company::{Company, PROJECTS};
 use super::{grant, in_shop};
 use crate::agreement::caller::Caller;
-use crate::backup::{backup, restore, stated_level};
+use crate::backup::{backup, restore};
 use crate::terminal::{command, expect_code, run, run_piped};
 use crate::vault::ADMIN;
 
@@ -244,11 +244,8 @@ async fn the_web_form_sets_and_shows_what_a_destination_receives() {
 #[tokio::test]
 async fn only_logins_with_an_admins_rights_are_announced() {
     let company = Company::start().await;
-    let level = async || stated_level(&backup(&company.vault).await);
     let _problems = add(&company, "problems");
-    assert!(level().await < 18);
     let security = add(&company, "security --admin-logins");
-    assert_eq!(level().await, 18);
     company.post("auth/userpass/users/bob", json!({"token_roles": ["admin"]})).await;
     company.post("identity/group/name/bea-team", json!({"roles": ["admin"]})).await;
     let revoker = r#"path "auth/token/revoke-accessor" { capabilities = ["update"] }"#;

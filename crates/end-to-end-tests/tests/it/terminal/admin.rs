@@ -96,12 +96,6 @@ impl<'a> Cli<'a> {
         serde_json::from_str(&self.ok(&format!("{line} --json"))).unwrap()
     }
 
-    /// Takes a backup and returns the feature level that it states.
-    #[track_caller]
-    fn backup_level(&self) -> u32 {
-        crate::backup::stated_level(&self.ok("backup -"))
-    }
-
     fn save(&self, name: &str, contents: impl AsRef<[u8]>) {
         fs::write(self.vault.home().join(name), contents).unwrap();
     }

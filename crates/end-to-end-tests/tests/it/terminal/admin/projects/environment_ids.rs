@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use hyperion_vault_core::project::{ENVIRONMENT_IDS_SINCE, LAYERS_SINCE, PROJECT_SETTINGS_SINCE};
+use hyperion_vault_core::project::ENVIRONMENT_IDS_SINCE;
 use reqwest::Method;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -76,16 +76,13 @@ async fn an_id_survives_every_change_and_is_never_reused() {
     admin.expect("project create shop", 0, "created role");
     let last = ids(&vault, "shop").await;
     assert_eq!(last["prod"], first["dev"]);
-    assert_eq!(admin.backup_level(), LAYERS_SINCE, "an earlier release can skip the IDs");
 
-    // A node of an earlier release may still be a member.
-    for (new, shown) in [(start(), last), (just_below_ids(), Value::Null)] {
-        let restorer = Cli::admin(&new);
-        restorer.save("all.jsonl", admin.ok("backup -"));
-        restorer.ok("restore all.jsonl --yes");
-        assert_eq!(who(&restorer, "prod"), "dev");
-        assert_eq!(ids(&new, "shop").await, shown);
-    }
+    let new = start();
+    let restorer = Cli::admin(&new);
+    restorer.save("all.jsonl", admin.ok("backup -"));
+    restorer.ok("restore all.jsonl --yes");
+    assert_eq!(who(&restorer, "prod"), "dev");
+    assert_eq!(ids(&new, "shop").await, last);
 
     admin.ok("env delete qa --in shop --yes");
 
@@ -104,7 +101,6 @@ async fn an_owner_records_settings_that_other_changes_keep() {
     let vault = start();
     let admin = shop(&vault);
     let ada = user(&admin, "ada");
-    let level = admin.backup_level();
     let set = async |body: Value, status| {
         let request = vault.request(Method::POST, "/v1/admin/projects/shop/settings");
         expect(request.bearer_auth(&ada.token).json(&body), status).await
@@ -113,9 +109,7 @@ async fn an_owner_records_settings_that_other_changes_keep() {
     set(json!({"expand": true}), 403).await;
     admin.ok("project edit shop --add-owner ada");
     set(json!({"expand": true, "mask": true}), 200).await;
-    assert_eq!(admin.backup_level(), PROJECT_SETTINGS_SINCE);
     set(json!({"expand": false, "mask": false}), 200).await;
-    assert_eq!(admin.backup_level(), level);
 
     set(json!({"expand": true}), 200).await;
     rename(&vault, &[["dev", "local"]]).await;
