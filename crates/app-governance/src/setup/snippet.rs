@@ -24,7 +24,8 @@ const RUNNERS_REFUSED: &str = " Warning: hosted runners have no fixed address, s
 
 /// A job keeps its token in a variable, so that even a killed job leaves nothing on the runner. This revokes the token
 /// when the shell exits, without changing the job's result.
-const REVOKE_ON_EXIT: &str = "trap 'hyperion-vault write auth/token/revoke-self || true' EXIT";
+const REVOKE_ON_EXIT: &str =
+    "trap 'hyperion-vault write auth/token/revoke-self keep_shares=true || true' EXIT";
 
 const GITHUB_PREVIEW_EVENTS: &str = "on:
   pull_request:

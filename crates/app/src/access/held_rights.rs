@@ -17,7 +17,7 @@ use hyperion_vault_core::time::Timestamp;
 use crate::access::auth_mounts::TOKEN_MOUNT;
 use crate::access::authentication::ServiceAcls;
 use crate::access::identity::{IdentityReader, ResolveError};
-use crate::access::logins::{known_rights, login_rights};
+use crate::access::logins::{known_rights, login_rights, user_mappings_named_like};
 use crate::access::previews::PreviewRules;
 use crate::access::roles::assignment::RoleReader;
 use crate::access::service_tokens::{SESSION_PATH, role_offers};
@@ -239,14 +239,17 @@ fn held_by_login(login: &TokenGrant, reader: IdentityReader<'_>) -> Result<Optio
     held.roles.retain(|name| current.iter().all(|each| each.roles.contains(name)));
     let mut lost = held.retain_policies(|name| current.iter().all(|each| each.policies.contains(name)))?;
     held.restrict_by(current.iter().flat_map(|each| each.policies.iter().cloned()));
-    // Leaving a group at the provider, or being disabled there, must not lift the restrictions of its mapping.
+    // Leaving a group at the provider, being disabled there or losing an alias must not lift a mapping's restrictions.
     if !lost.is_empty() && role.has_groups() {
         let groups = Vec::from_iter(login.groups.iter().flatten().map(AuthName::as_str));
         match login_rights(&reader, (path, mount.method), TokenSettings::default(), &groups, None) {
             Err(AppError::Invalid(_)) => {}
             mapped => {
                 let mapped = mapped?.token.policies;
-                lost.retain(|name| mapped.contains(name));
+                let own = user_mappings_named_like(&reader, path, login)?;
+                lost.retain(|name| {
+                    mapped.contains(name) || own.iter().any(|user| user.rights.policies.contains(name))
+                });
             }
         }
         held.restrict_by(lost);

@@ -62,7 +62,7 @@ pub use settings::MountedAuthMethod;
 pub use supplied::{Fingerprint, Handled};
 
 pub(crate) use current::known_rights;
-pub(crate) use groups::{login_rights, user_mapping};
+pub(crate) use groups::{login_rights, user_mapping, user_mappings_named_like};
 pub(crate) use renewal::current_login_limits;
 pub(crate) use stored_credentials::{move_credential, reencrypt_credentials};
 

@@ -29,6 +29,10 @@ pub(crate) fn known_rights(
         && let Some(latest) = LatestSignOn::find(reader, (path, mount), own, grant)?
         && let Some(groups) = latest.other_groups(own, grant)
     {
+        // A full list replaces the guess at the groups that the token did not record.
+        if grant.groups.is_some() && latest.alias.reported_groups.is_some() {
+            all.truncate(1);
+        }
         all.push(login_rights(&reader, (path, mount.method), own.token.clone(), &groups, None)?.token);
     }
     Ok(all)

@@ -10,6 +10,7 @@ use hyperion_vault_core::identity::Alias;
 use hyperion_vault_core::limits::{CLUSTER_SETTINGS_MAX, TOKEN_ROLES_MAX};
 use hyperion_vault_core::policy::fold_case;
 use hyperion_vault_core::policy_name::PolicyNames;
+use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::table::cluster_settings;
 
 use super::issue::Memberships;
@@ -152,6 +153,18 @@ pub(crate) fn user_mapping(
     alias: &Alias,
 ) -> Result<Option<(AuthName, UserMapping)>, AppError> {
     Ok(user_mappings(reader, mount, alias)?.into_iter().next())
+}
+
+/// Returns the user mappings that have one of a login's names. They may belong to another account, so they must grant
+/// nothing.
+pub(crate) fn user_mappings_named_like(
+    reader: &IdentityReader<'_>,
+    mount: &AuthName,
+    login: &TokenGrant,
+) -> Result<Vec<UserMapping>, AppError> {
+    let alias = login.identity.as_str().strip_prefix(&format!("{mount}/")).unwrap_or_default();
+    let names = UserMapping::names(login.metadata.get(UserMapping::USERNAME), alias);
+    names.iter().filter_map(|name| setting(reader, mount, name).transpose()).collect()
 }
 
 pub(super) fn setting<S: MethodSetting>(

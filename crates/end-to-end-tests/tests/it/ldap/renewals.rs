@@ -32,6 +32,22 @@ async fn a_short_ttl_limits_what_one_renewal_adds() {
     }
 }
 
+/// Regression test: without its alias, a running login lost its user mapping's `deny` and kept its other policies.
+#[tokio::test]
+async fn deleting_an_alias_does_not_lift_the_restrictions_of_a_user_mapping() {
+    let (_slapd, mount) = start().await;
+    with_restriction(&mount).await;
+    mount.admin("POST auth/ldap/users/bob", json!({"policies": "restricted"}), 204).await;
+    let login = mount.log_in("bob").await;
+    let entity = format!("GET identity/entity/id/{}", login["entity_id"].as_str().unwrap());
+    let entity = mount.admin(&entity, NONE, 200).await;
+    let alias = entity["data"]["aliases"][0]["id"].as_str().unwrap();
+    mount.admin(&format!("DELETE identity/entity-alias/id/{alias}"), NONE, 204).await;
+    mount.with_login(&login, MOUNTS, 403).await;
+    mount.admin("DELETE auth/ldap/users/bob", NONE, 204).await;
+    mount.with_login(&login, MOUNTS, 200).await;
+}
+
 /// Regression test: the external group `ärzte` missed the directory's `Ärzte`, although a mapping matched it.
 #[tokio::test]
 async fn mappings_and_external_groups_compare_names_alike() {

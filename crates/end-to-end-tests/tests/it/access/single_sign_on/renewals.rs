@@ -82,6 +82,24 @@ async fn a_token_renews_only_while_the_latest_groups_give_its_rights() {
     assert_eq!(status(&vault, &old, "admin/lockouts").await, 403);
 }
 
+/// Regression test: a new mapping's `deny` applied to everyone whose groups were too many for their token to record.
+#[tokio::test]
+async fn a_new_mapping_restricts_someone_with_many_groups_only_if_they_are_a_member() {
+    let vault = start();
+    let provider = Provider::start(&vault).await;
+    for (name, capability) in [("mounts", "read"), ("restricted", "deny")] {
+        let policy = format!(r#"path "sys/mounts" {{ capabilities = ["{capability}"] }}"#);
+        post(&vault, &format!("sys/policies/acl/{name}"), json!({"policy": policy})).await;
+    }
+    post(&vault, "auth/oidc/role/staff", json!({"groups_claim": "groups", "token_policies": "mounts"})).await;
+    let groups = Vec::from_iter((0..70).map(|number| format!("{number:036}")));
+    let token = provider.token(ada_in(&Vec::from_iter(groups.iter().map(String::as_str)))).await;
+    for (group, expected) in [("contractors", 200), (groups[3].as_str(), 403)] {
+        post(&vault, &format!("auth/oidc/group/{group}"), json!({"policies": "restricted"})).await;
+        assert_eq!(status(&vault, &token, "sys/mounts").await, expected, "{group}");
+    }
+}
+
 #[tokio::test]
 async fn reviews_name_what_only_an_earlier_login_with_another_role_has() {
     let vault = start();
