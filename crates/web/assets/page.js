@@ -14,6 +14,9 @@
     setTimeout(() => { if (announcer.textContent === text) Object.assign(announcer, { textContent: '', className: 'sr' }) }, 4000)
   }
 
+  // A field named `method` hides the form's property of that name.
+  const isPost = (form) => form?.getAttribute('method') === 'post'
+
   // A form is submitted once. These listeners come first, so that they can stop the others.
   const ignore = (event) => { event.preventDefault(); event.stopImmediatePropagation() }
   // The second half of a double click may land on another button, in a dialog or page that the first half has opened.
@@ -27,7 +30,7 @@
     if (sent?.action === actionOf(event) && event.timeStamp < sent.at + RESPONSE_WAIT_MS) ignore(event)
   }, true)
   addEventListener('submit', (event) => {
-    if (event.defaultPrevented || event.target.method !== 'post') return
+    if (event.defaultPrevented || !isPost(event.target)) return
     awaited.set(event.target, { action: actionOf(event), at: event.timeStamp })
   })
   // Reloading the result of a form then fetches its address, instead of submitting the form again.
@@ -178,7 +181,7 @@
   // Check the session and the quorum before submitting so that input is not lost. This also refreshes the CSRF token, in
   // case the user signed in again in another tab.
   const FORM_BYTES_MAX = 2 * 1024 * 1024
-  const hasUserInput = (form) => form?.method === 'post' && form.closest('#part') && find('textarea, input:not([type=hidden]), [name=draft]', form)
+  const hasUserInput = (form) => isPost(form) && form.closest('#part') && find('textarea, input:not([type=hidden]), [name=draft]', form)
   const showError = (form, ...content) => {
     const note = document.createElement('p')
     const text = document.createElement('span')

@@ -34,6 +34,8 @@ use crate::view::{Edit, EditPermissions, Format};
 
 /// The query that leaves the values out of the form.
 const ONLY_SETTINGS: &str = "settings";
+const OTHER_FORMAT: &str = "Not saved: this secret was replaced with one of another format while you were editing. \
+    Copy what you need from your input below, and reopen the secret.";
 
 pub(super) fn settings_address(mount: &str, name: &str) -> String {
     format!("{}?{ONLY_SETTINGS}", response::resource_url(&format!("{}/edit/", mount::base(mount)), name))
@@ -100,8 +102,13 @@ pub(crate) async fn update(ui: &WebUi, call: &mut Call) -> HandlerResult {
     };
     let edited = draft::existing(&form, &name, Some(&described), may_open(&user, &described, call));
     let mut edit = draft::from_form(user.frame(call), &form, Some(edited));
-    edit.format = editor_format(described.secret.format);
     edit.may = permissions(&user, &name, call);
+    let format = editor_format(described.secret.format);
+    // A save would ignore the fields of the form's format, and so find nothing to change.
+    if form.button("format").is_some() && edit.format != format {
+        return render_errors(edit, SaveError::Rejected(Some(OTHER_FORMAT.to_owned())), call);
+    }
+    edit.format = format;
     let is_compared = import::has_text(&edit) && may_open(&user, &described, call);
     if is_compared {
         match read_secret(ui, &user, &name, None, call).await {

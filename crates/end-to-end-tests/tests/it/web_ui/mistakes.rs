@@ -78,6 +78,19 @@ async fn input_is_kept_for_someone_who_cannot_restore() {
     assert_eq!(stored(&vault).await, json!({"API_KEY": "key", "BUILD": "typed"}));
 }
 
+/// Regression test: the save seemed to succeed, changed nothing and lost the input.
+#[tokio::test]
+async fn input_is_kept_if_a_secret_of_another_format_takes_the_name() {
+    let vault = start_with_map().await;
+    let mut tab = Tab::admin(&vault).await;
+    tab.open(EDITOR).await.press("change=1", &[]).await;
+    tab.api.json(DELETE).await;
+    put(&vault, "tools/config", "theirs").await;
+    tab.press("save", &[("pair_value", "my-input")]).await.expect(400, "another format");
+    tab.expect(400, "my-input");
+    assert_eq!(read_secret(&vault, "tools/config").await, "theirs");
+}
+
 /// Regression test: the history called versions deleted that could still be read.
 #[tokio::test]
 async fn history_says_when_a_lower_limit_applies() {
@@ -109,6 +122,7 @@ async fn role_form_suggests_the_path_that_was_meant() {
         ("secret/data/team/*", "enter team/*."),
         ("/team/*", "enter team/*."),
         ("/secret/team", "enter /secret/team/*."),
+        ("/secret/data/team/*", "enter /secret/team/*."),
         ("payroll/*", "enter /payroll/*."),
         ("team/later", "enter /secret/team/later."),
     ] {

@@ -121,6 +121,10 @@ async fn script_waits_for_the_response() {
     sign_in(&mut browser, &vault, ADMIN);
     browser.open(&format!("http://{}/ui/share", vault.address()));
     browser.fill("#text", "note");
+    // Several forms have a field of this name, which hides the form's own property.
+    browser.eval(
+        "document.querySelector('.share').insertAdjacentHTML('beforeend', '<input type=hidden name=method>')",
+    );
     browser.eval("setInterval(() => document.querySelector('.share .go').click(), 20)");
     browser.wait_for_text("The link is ready");
     assert_repeated(&vault, true);

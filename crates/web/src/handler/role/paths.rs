@@ -31,6 +31,14 @@ pub(super) fn likely_mistake(
         return Ok(None);
     }
     if path.is_full() {
+        if let Some(rest) = name.strip_prefix("data/")
+            && has_secrets(ui, &at, rest)?
+        {
+            let meant = text.replacen(&format!("/{name}"), &format!("/{rest}"), 1);
+            return Ok(Some(format!(
+                "No secret matches this path. A role leaves out data/, so enter {meant}."
+            )));
+        }
         let is_folder = !is_prefix && has_secrets(ui, &at, &format!("{name}/"))?;
         return Ok(is_folder.then(|| for_folder(text)));
     }
