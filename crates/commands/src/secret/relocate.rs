@@ -6,6 +6,7 @@ use anyhow::{Context, bail, ensure};
 use clap::Args;
 use hyperion_vault_api::client::Client;
 use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 
 use super::precondition::Precondition;
 use super::{layer_warning, omissions};
@@ -110,6 +111,7 @@ async fn relocate(
     let listed = names(client, from.trim_end_matches('/')).await?;
     let Some(pairs) = folder_pairs(&listed, from, to) else {
         let to = destination_name(from, to);
+        check_bare_destinations(client, from, &[&to]).await?;
         // Listing a bare destination also gets the warning if it looks like a full path.
         let is_listed = *dry_run || skip_existing || (FullPath::is_full(from) && !FullPath::is_full(&to));
         let exists = is_listed && names(client, &to).await?.contains(&to);
@@ -134,6 +136,7 @@ async fn relocate(
     if pairs.is_empty() {
         bail!("no secrets found in {from}");
     }
+    check_bare_destinations(client, from, &Vec::from_iter(pairs.iter().map(|(_, to)| to.as_str()))).await?;
     // Check for conflicts before changing anything.
     let existing = names(client, &format!("{}/", to.trim_end_matches('/'))).await?;
     let (taken, pairs): (Pairs, Pairs) = pairs.into_iter().partition(|(_, to)| existing.contains(to));
@@ -159,6 +162,31 @@ async fn relocate(
     }
     let secrets = if pairs.len() == 1 { "1 secret".to_owned() } else { format!("{} secrets", pairs.len()) };
     line(&format!("{} {secrets}", if operation == Operation::Move { "moved" } else { "copied" }))
+}
+
+/// Refuses to begin a folder in the built-in mount that is named like another mount. After a full source, the server
+/// cannot do that, because it receives the destination as a full path too.
+async fn check_bare_destinations(client: &Client, from: &str, destinations: &[&str]) -> anyhow::Result<()> {
+    let is_bare = destinations.iter().any(|to| !FullPath::is_full(to));
+    if !is_bare || !FullPath::is_full(from) || client.mount() != BUILT_IN_MOUNT {
+        return Ok(());
+    }
+    let mounts = match client.kv_mounts().await {
+        // The list is part of the optional Vault API.
+        Err(error) if matches!(error.status(), Some(403 | 404)) => return Ok(()),
+        mounts => mounts.map_err(with_hint)?,
+    };
+    let folders = mounts.iter().map(|root| root.trim_start_matches('/'));
+    for folder in folders.filter(|folder| folder.trim_end_matches('/') != BUILT_IN_MOUNT) {
+        if let Some(to) = destinations.iter().find(|to| to.starts_with(folder)) {
+            ensure!(
+                !names(client, folder).await?.is_empty(),
+                "{to} starts with the path of another mount, so nothing was changed; write /{to} or {}",
+                FullPath::of(BUILT_IN_MOUNT, to)
+            );
+        }
+    }
+    Ok(())
 }
 
 async fn preview(client: &Client, operation: Operation, pairs: &[(String, String)]) -> anyhow::Result<()> {

@@ -73,6 +73,18 @@ async fn commands_take_full_paths() {
 }
 
 #[tokio::test]
+async fn copy_from_a_full_path_refuses_a_forgotten_slash() {
+    let vault = start();
+    let cli = with_mounts(&vault);
+    for line in ["secret cp /secret/app/db old/db", "secret mv /team/kv/app/ old"] {
+        cli.expect(line, 1, "write /old/db or /secret/old/db");
+    }
+    cli.expect("secret get /secret/old/db", 3, "no such secret");
+    cli.ok("secret cp /team/kv/app/db /secret/old/db");
+    cli.expect("secret cp /team/kv/app/db old/second", 0, "copied");
+}
+
+#[tokio::test]
 async fn run_combines_and_watches_mounts() {
     let vault = start();
     let cli = with_mounts(&vault);
