@@ -2,7 +2,7 @@
 //! would then grant what the policy denied.
 
 use hyperion_vault_core::policy::call::{ListPolicies, PolicyApi, PolicyListRoute};
-use hyperion_vault_core::policy::{Policy, Principal};
+use hyperion_vault_core::policy::{Acl, AclMounts, Policy, Principal};
 use hyperion_vault_core::state::table::policies::StoredPolicy;
 
 use super::version::abbreviated;
@@ -61,7 +61,7 @@ impl Restrictions {
         }
         let mut names = Vec::new();
         let visit = |StoredPolicy { name, text, .. }| {
-            if Policy::parse(&text).is_ok_and(|policy| policy.loses_restriction(from, to, prepared)) {
+            if Policy::parse(&text).is_ok_and(|policy| loses_restriction(&policy, from, to, prepared)) {
                 names.push(name.to_string());
             }
         };
@@ -80,5 +80,79 @@ impl Restrictions {
             "nothing was changed, because these policies deny or restrict paths in {from}/ but not in {to}/: {names}; \
              add the same rules for {to}/ to them first"
         )))
+    }
+}
+
+/// Rules that are written for a folder in `prepared` don't count. Neither does one that only allows listing a folder.
+fn loses_restriction(policy: &Policy, from: &str, to: &str, prepared: &[String]) -> bool {
+    // Without values, a templated rule applies only if it denies.
+    let samples = policy.placeholders().map(|placeholder| (placeholder, "sample")).collect();
+    let acls = [
+        Acl::compile(&[], &[policy]),
+        Acl::compile_for_entity(&[], AclMounts::default(), &[policy], &[], &samples),
+    ];
+    let is_prepared = |path: &str| {
+        prepared.iter().any(|folder| path.strip_prefix(folder).is_some_and(|rest| rest.starts_with('/')))
+    };
+    let mut lifted = acls.iter().flat_map(|acl| {
+        [acl.lifted_rules(from, to), acl.lifted_rules(&format!("{from}/"), &format!("{to}/"))].concat()
+    });
+    lifted.any(|rule| !is_prepared(&rule.old_path) && (rule.is_denial || !rule.old_path.ends_with('/')))
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    const DENY: &str = r#"capabilities = ["deny"]"#;
+    const LIST: &str = r#"capabilities = ["list"]"#;
+    const READ: &str = r#"capabilities = ["read"]"#;
+    const WRITE: &str = r#"capabilities = ["read", "update"]"#;
+
+    fn policy(rules: &[(&str, &str)]) -> Policy {
+        let rules = rules.iter().map(|(path, rule)| format!("path {path:?} {{ {rule} }}\n"));
+        Policy::parse(&rules.collect::<String>()).unwrap()
+    }
+
+    #[test]
+    fn a_move_needs_the_restriction_at_the_new_path() {
+        let wrapped = format!("{READ}\nmin_wrapping_ttl = \"1m\"");
+        let constrained = format!("{READ}\nrequired_parameters = [\"a\"]");
+        for (rules, is_lost) in [
+            (&[("pay/data/card", DENY)][..], true),
+            (&[("pa*", DENY)], true),
+            (&[("pay/data/{{identity.entity.name}}", DENY)], true),
+            (&[("+/data/card", DENY)], true),
+            (&[("pay/data/card", DENY), ("eu/hr/data/other", DENY)], true),
+            (&[("pay/data/card", READ), ("*", WRITE)], true),
+            (&[("pay/x", &wrapped)], true),
+            (&[("pay/{{identity.entity.name}}", &wrapped)], true),
+            (&[("pay/x", &constrained)], true),
+            (&[("pay/data/card", DENY), ("eu/hr/data/card", DENY)], false),
+            (&[("pay/data/card", DENY), ("eu/*", DENY)], false),
+            (&[("payroll/*", DENY)], false),
+            (&[("*", DENY)], false),
+            (&[("pay/x", READ)], false),
+        ] {
+            assert_eq!(loses_restriction(&policy(rules), "pay", "eu/hr", &[]), is_lost, "{rules:?}");
+        }
+    }
+
+    #[test]
+    fn an_upgrade_needs_the_restriction_below_data() {
+        let prepared = ["kv/data".to_owned()];
+        for (rules, is_lost) in [
+            (&[("kv/root", DENY)][..], true),
+            (&[("kv/+/root", DENY)], true),
+            (&[("kv/*", WRITE), ("kv/prod/*", READ)], true),
+            (&[("kv/*", WRITE), ("kv/prod/*", READ), ("kv/data/prod/*", READ)], false),
+            (&[("kv/root", DENY), ("kv/data/root", DENY)], false),
+            (&[("kv/app/*", READ), ("kv/data/app/*", WRITE)], false),
+            (&[("kv/", LIST), ("kv/*", READ)], false),
+            (&[("kv/*", DENY)], false),
+        ] {
+            assert_eq!(loses_restriction(&policy(rules), "kv", "kv/data", &prepared), is_lost, "{rules:?}");
+        }
     }
 }

@@ -1,7 +1,5 @@
 //! Policy documents and their parsed rules.
 
-mod relocation;
-
 use std::borrow::Cow;
 use std::sync::{Arc, LazyLock};
 

@@ -42,12 +42,18 @@ impl Acl {
         let old = self.best_match(old_path, None)?;
         let new = self.best_match(new_path, None);
         let is_denial = !old.capabilities.allows_any();
+        let has_limits = old.constraints.is_some() || old.wrapping.requires_wrapping();
         let is_lifted = match new {
             Some(new) if is_denial => {
                 new.capabilities.allows_any() || (old.capabilities.denies() && !new.capabilities.denies())
             }
-            Some(new) => new.exceeds(std::slice::from_ref(old)) && !self.covers(old, new_path),
-            None => is_denial || old.constraints.is_some() || old.wrapping.requires_wrapping(),
+            // A rule without limits restricts only the broader rules that it overrides.
+            Some(new) => {
+                new.exceeds(std::slice::from_ref(old))
+                    && !self.covers(old, new_path)
+                    && (has_limits || self.covers(new, old_path))
+            }
+            None => is_denial || has_limits,
         };
         is_lifted.then(|| LiftedRule {
             old_path: old_path.replace(OTHER, "*"),
@@ -121,6 +127,7 @@ mod tests {
             &[("data/shop/production", DENY)],
             &[("data/shop/live", DENY)],
             &[("data/shop/prod", READ)],
+            &[("data/shop/prod", READ), ("data/shop/live", WRITE)],
             &[("data/shop/*", READ), ("data/shop/live", WRITE)],
         ] {
             assert_eq!(missing(rules), None, "{rules:?}");

@@ -100,3 +100,13 @@ async fn a_change_of_paths_lifts_no_deny() {
     // Terraform moves the mount before it rewrites the policies.
     cli.ok("write sys/remount from=hr to=money");
 }
+
+/// Regression test: after the upgrade, the broader rule allowed writing what had been read-only.
+#[test]
+fn an_upgrade_lifts_no_narrower_rule() {
+    let vault = start();
+    let cli = Cli::admin(&vault);
+    cli.ok("mount create kv --kv-version 1");
+    cli.create_policy("dev", &[("kv/*", "read,update"), ("kv/prod/*", "read")]);
+    cli.expect("mount edit kv --upgrade --yes", 1, "in kv/ but not in kv/data/: dev;");
+}
