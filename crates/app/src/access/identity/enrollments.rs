@@ -6,6 +6,7 @@ use hyperion_vault_core::identity::{Alias, Identity, IdentityKind};
 use hyperion_vault_core::state::ACCOUNTS_SINCE;
 use hyperion_vault_core::state::table::{cluster_settings, meta};
 
+use super::ResolveError;
 use super::draft::Draft;
 use crate::access::logins::mfa::{Config, Factors};
 use crate::error::AppError;
@@ -43,16 +44,26 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// Refuses to delete a group that an enforcement names, or such an entity that can still log in.
+    /// Refuses to delete a group that an enforcement names, one of its subgroups, or a named entity that can still log in.
     pub(super) fn keep_enforcements(&self, deleted: &Identity) -> Result<(), AppError> {
         let mut has_logins = deleted.kind == IdentityKind::Group;
         for alias in &deleted.aliases {
             has_logins = has_logins || self.can_log_in(alias)?;
         }
-        if has_logins {
-            Config::load(self.reader.view, self.reader.grants)?.check_not_named(deleted)?;
+        if !has_logins {
+            return Ok(());
         }
-        Ok(())
+        let config = Config::load(self.reader.view, self.reader.grants)?;
+        config.check_not_named(deleted)?;
+        if deleted.kind != IdentityKind::Group {
+            return Ok(());
+        }
+        match self.reader.groups_of(deleted) {
+            Ok(parents) => parents.iter().try_for_each(|parent| config.check_not_within(deleted, parent)),
+            Err(ResolveError::Failed(error)) => Err(error),
+            // The members cannot log in, and the deletion may be the repair.
+            Err(ResolveError::Missing | ResolveError::Unusable(_)) => Ok(()),
+        }
     }
 
     /// Whether the alias's auth method still exists, and its user if the method stores users.

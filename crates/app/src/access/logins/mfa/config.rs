@@ -154,6 +154,20 @@ impl Config {
         })
     }
 
+    /// Like [`Config::check_not_named`], for a group whose members need a second factor as members of `parent`.
+    pub(crate) fn check_not_within(&self, group: &Identity, parent: &Identity) -> Result<(), AppError> {
+        let Some((name, _)) = self.enforcements.iter().find(|(_, rule)| rule.groups.contains(&parent.id))
+        else {
+            return Ok(());
+        };
+        Err(invalid(format!(
+            "the MFA enforcement {name} names the group {parent}, which contains the group {group}, so deleting that \
+             would switch off a second factor; first take {group} out of {parent}",
+            parent = parent.name,
+            group = group.name
+        )))
+    }
+
     /// Like [`Config::check_not_named`], for the group mapping `name` of an auth method.
     pub(crate) fn check_mapping_not_named(&self, mount: &AuthMount, name: &AuthName) -> Result<(), AppError> {
         let target = format!("{}/{name}", mount.api_accessor());

@@ -124,12 +124,15 @@ fn what_an_mfa_enforcement_names_is_not_deleted() {
     let entity = user(&admin, "bob").ok("read auth/token/lookup-self --field entity_id");
     let entity = entity.trim();
     admin.ok("group create ops --member bob");
+    let team = admin.ok("write identity/group name=team --field id");
+    admin.ok(&format!("write identity/group/name/ops member_group_ids={}", team.trim()));
     admin.ok("auth create sso --type oidc");
     admin.ok("write auth/sso/group/staff policies=default");
     admin.ok("mfa require second --group ops --group sso/staff");
     admin.ok(&format!("write identity/mfa/login-enforcement/second identity_entity_ids={entity}"));
     let entity = format!("delete identity/entity/id/{entity} --yes");
     let deletions = [
+        "group delete team --yes",
         "group delete ops --yes",
         "delete identity/group/name/ops --yes",
         "group delete sso/staff --yes",
