@@ -32,6 +32,13 @@ pub(super) fn announce_kept_out(kept: &KeptOut) {
             shortened(&kept.deleted)
         ));
     }
+    if !kept.reused.is_empty() {
+        request::notify(format!(
+            "these names return to their earlier users, without a password; a namesake needs `user delete` and \
+             `user create`, not a reset: {}",
+            shortened(&kept.reused)
+        ));
+    }
 }
 
 /// Returns the `METHOD/NAME` of each user who does not exist before the restore, and can log in afterwards.

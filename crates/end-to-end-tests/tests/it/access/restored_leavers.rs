@@ -45,7 +45,8 @@ async fn leavers_stay_out_and_passwords_stay_reset() {
 
     let preview = String::from_utf8(run(&vault, &["restore", "night", "--dry-run"]).stderr).unwrap();
     assert!(preview.contains("stay so: oidc/ada@example.org, oidc/later@example.org, "), "{preview}");
-    assert!(preview.contains("reset-password`: userpass/deleted, userpass/reused\n"), "{preview}");
+    assert!(preview.contains("reset-password`: userpass/deleted\n"), "{preview}");
+    assert!(preview.contains("not a reset: userpass/reused\n"), "{preview}");
     for _ in 0..2 {
         let restored = run(&vault, &["restore", "night", "--yes"]);
         expect_code(&restored, 0, "userpass/unseen");

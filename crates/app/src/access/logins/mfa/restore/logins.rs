@@ -38,6 +38,8 @@ pub struct KeptOut {
     pub disabled: BTreeSet<String>,
     /// The `METHOD/NAME` of each deleted user, who returns without a password.
     pub deleted: BTreeSet<String>,
+    /// The same, for those whose name a new user has taken. Resetting that password would give away their rights.
+    pub reused: BTreeSet<String>,
 }
 
 impl KeptOut {
@@ -113,6 +115,7 @@ impl LiveLogins {
                     .map(|path| cluster_settings::get(live, path, SettingKind::User, &stored.name));
                 // Only the backup can repair a damaged row.
                 let Ok(found) = found.transpose().map(Option::flatten) else { continue };
+                let names = if found.is_some() { &mut kept.reused } else { &mut kept.deleted };
                 let user = match found {
                     Some(current) if !grants.is_authentic(&current)? => continue,
                     Some(StoredSetting { setting: ClusterSetting::User(current), .. })
@@ -122,7 +125,7 @@ impl LiveLogins {
                         User { token: restored.token.clone(), ..current }
                     }
                     _ => {
-                        kept.deleted.insert(format!("{path}/{}", stored.name));
+                        names.insert(format!("{path}/{}", stored.name));
                         User { password_hash: ended_digest(), fallback: None, ..restored.clone() }
                     }
                 };
