@@ -102,6 +102,7 @@ async fn work_through_week(vault: Vault, home: TempDir) {
     );
     let again = admin.json(&format!("setup github --repository org/shop --role shop --issuer {issuer}"));
     assert!(again["instructions"].as_str().unwrap().contains("IP allowlist, VAULT_ALLOWED_IPS"), "{again}");
+    assert!(again.to_string().contains("revoke-self keep_shares=true"), "{again}");
     let job = admin.log_in("auth/github/login role=shop jwt", &github.github_token(&issuer, &address));
     job.ok("run --all shop -- true");
     let session = admin.json("session list github/")[0]["accessor"].take();
