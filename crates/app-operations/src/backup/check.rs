@@ -6,6 +6,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::grants::{KeySet, unwrap_integrity_key};
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::{PREFIX_RESTORE_BYTES_MAX, PREFIX_RESTORE_SECRETS_MAX};
+use hyperion_vault_core::mount::MountId;
 use hyperion_vault_core::project::PROJECTS_MAX;
 use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
@@ -72,6 +73,14 @@ pub(super) async fn check(
     let (file, scanned) = read.await.map_err(AppError::internal)?;
     let ScannedBackup { verified, covered, rotations, has_external_work, selected, projects } =
         scanned.map_err(refused)?;
+    let mount = request.prefix.as_deref().map(|prefix| MountId::split_name(prefix).0);
+    if covered.secrets == 0 && mount.is_some_and(|mount| !mount.is_empty()) && !backups.is_own(&verified)? {
+        return Err(AppError::Invalid(
+            "the backup is from another cluster, and has no such secret in this mount. A mount that was created here is not \
+             the backup's, even at the same path; restore the whole backup into an empty vault instead"
+                .to_owned(),
+        ));
+    }
     // If the backup has this secret only as a deleted one, the restore would delete the live secret.
     if request.is_exact && !covered.has_visible {
         return Err(AppError::Invalid(

@@ -156,6 +156,9 @@ impl Backups {
         let checked = check(file, self, request, now).await?;
         self.refuse_other_cluster(&checked, request)?;
         self.refuse_other_environment(&checked.environments, self.is_own(&checked.verified)?)?;
+        if self.pauses_engines(&checked)? {
+            replica.require_level(ENGINES_SINCE).await?;
+        }
         self.refuse_pause_of_own_work(&checked, request).await?;
         let level = checked.verified.header.feature_level;
         if request.prefix.is_none() && level >= FIELD_LEVELS_SINCE {
@@ -248,8 +251,7 @@ impl Backups {
     /// Whether the restore pauses the work on outside systems. It does for another cluster's backup that has such work,
     /// because that cluster may still manage the same accounts and keys.
     fn pauses_engines(&self, checked: &CheckedBackup) -> Result<bool, AppError> {
-        let can_pause = meta::feature_level(&*self.dependencies.replica.view())? >= ENGINES_SINCE;
-        Ok(can_pause && checked.has_external_work && !self.is_own(&checked.verified)?)
+        Ok(checked.has_external_work && !self.is_own(&checked.verified)?)
     }
 
     pub(super) fn new_id(&self) -> RestoreId {

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::keys::envelope::Envelopes;
 use hyperion_vault_app::ports::View;
+use hyperion_vault_app::state::replica::request::notify;
 use hyperion_vault_core::history::{History, HistorySettings, VersionMetadata};
 use hyperion_vault_core::limits::PAST_VERSIONS_MAX;
 use hyperion_vault_core::name::Author;
@@ -19,6 +20,9 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::{AssociatedData, SecretPayload};
 
 type Values = BTreeMap<VersionNumber, Version>;
+
+const PASSWORDS_KEPT: &str = "database passwords that have changed since the backup stay current, because the backup's no \
+    longer work; `secret history` lists the earlier ones";
 
 /// A secret as the backup has it.
 pub(super) struct BackedUpSecret {
@@ -106,14 +110,19 @@ impl Merger<'_> {
         // A lower limit from the backup would erase versions at the next write.
         let HistorySettings { versions_max, keep_for, .. } = live_history.settings;
         draft.history.settings = HistorySettings { versions_max, keep_for, ..old_history.settings.clone() };
-        self.add_lost_versions(old, &old_history, live, &mut draft).await?;
-
         let same_rotation = old.secret.kind == live.kind && old.secret.target == live.target;
-        let is_settled = live.pending().is_none() && live.fallbacks().is_empty();
         let wanted = old_history.version(old.secret.current);
+        let keeps_password = same_rotation && self.has_newer_password(live, &live_history, wanted).await?;
+        let up_to = if keeps_password { live.current.min(old.secret.current) } else { old.secret.current };
+        self.add_lost_versions(old, &old_history, up_to, live, &mut draft).await?;
+
+        let is_settled = live.pending().is_none() && live.fallbacks().is_empty();
         let live_last = live_history.versions.last().map_or(live.current, |last| last.number);
         let last = draft.history.versions.last().map_or(live_last, |last| last.number);
-        let current = if last > live_last && last == old.secret.current {
+        let current = if keeps_password {
+            notify(PASSWORDS_KEPT);
+            live.current
+        } else if last > live_last && last == old.secret.current {
             // The backup is ahead of the live secret.
             last
         } else if last == live_last
@@ -122,7 +131,12 @@ impl Merger<'_> {
         {
             live.current
         } else {
-            let payload = self.open(&old.secret, old.values.get(&old.secret.current)).await?;
+            let payload = match old.values.get(&old.secret.current) {
+                Some(value) => {
+                    Some(self.uncached.open(&old.secret, old.secret.current, &value.sealed).await?)
+                }
+                None => None,
+            };
             self.append(&mut draft, live, last.next(), payload.as_ref(), wanted).await?;
             last.next()
         };
@@ -145,15 +159,30 @@ impl Merger<'_> {
         Ok(staged)
     }
 
+    /// Whether the secret's target has been given a password after the backup's, `wanted`. A restore changes no database, so
+    /// making `wanted` current would lock out the clients, and the rotation too.
+    async fn has_newer_password(
+        &self,
+        live: &Secret,
+        history: &History,
+        wanted: Option<&VersionMetadata>,
+    ) -> Result<bool, AppError> {
+        let is_newer = history.version(live.current).zip(wanted).is_some_and(|(current, wanted)| {
+            current.created_at > wanted.created_at && current.deleted_at.is_none()
+        });
+        Ok(live.target.is_some() && is_newer && self.live_value(live).await?.is_some())
+    }
+
     /// Adds the backup's versions that the live secret has lost, or can no longer decrypt.
     async fn add_lost_versions(
         &self,
         old: &BackedUpSecret,
         old_history: &History,
+        up_to: VersionNumber,
         live: &Secret,
         draft: &mut Draft,
     ) -> Result<(), AppError> {
-        for metadata in old_history.versions.iter().filter(|version| version.number <= old.secret.current) {
+        for metadata in old_history.versions.iter().filter(|version| version.number <= up_to) {
             let number = metadata.number;
             let Some(value) = old.values.get(&number) else { continue };
             match versions::get(&**self.view, &live.name, number)? {
@@ -165,8 +194,8 @@ impl Merger<'_> {
                     if stored.sealed != value.sealed
                         && stored.sealed.nonce == value.sealed.nonce
                         && draft.history.version(number).is_some()
-                        && self.uncached.open(live, number, &stored.sealed).await.is_err()
-                        && self.uncached.open(live, number, &value.sealed).await.is_ok() => {}
+                        && self.try_open(live, number, &stored).await?.is_none()
+                        && self.try_open(live, number, value).await?.is_some() => {}
                 Some(_) => continue,
             }
             draft.values.insert(number, value.clone());
@@ -198,7 +227,7 @@ impl Merger<'_> {
         if live.current == old.secret.current && stored.sealed.nonce == backed_up.sealed.nonce {
             return Ok(true);
         }
-        let Ok(current) = self.uncached.open(live, live.current, &stored.sealed).await else {
+        let Some(current) = self.try_open(live, live.current, stored).await? else {
             return Ok(false);
         };
         let wanted = self.uncached.open(&old.secret, old.secret.current, &backed_up.sealed).await?;
@@ -206,14 +235,24 @@ impl Merger<'_> {
         Ok(encode(&current)?.expose() == encode(&wanted)?.expose())
     }
 
-    /// Decrypts the current version of a secret, if it has a value.
-    async fn open(
+    /// Returns `None` for a value that cannot be decrypted, which must not stop the restore that replaces it. An outage of
+    /// the KMS is an error, because it says nothing about the value.
+    async fn try_open(
         &self,
         secret: &Secret,
-        value: Option<&Version>,
+        number: VersionNumber,
+        value: &Version,
     ) -> Result<Option<SecretPayload>, AppError> {
-        let Some(value) = value else { return Ok(None) };
-        self.uncached.open(secret, secret.current, &value.sealed).await.map(Some)
+        match self.uncached.open(secret, number, &value.sealed).await {
+            Err(outage @ AppError::Unavailable { .. }) => Err(outage),
+            opened => Ok(opened.ok()),
+        }
+    }
+
+    /// Returns the current value of a live secret, unless it is destroyed or cannot be decrypted.
+    async fn live_value(&self, live: &Secret) -> Result<Option<SecretPayload>, AppError> {
+        let Some(stored) = versions::get(&**self.view, &live.name, live.current)? else { return Ok(None) };
+        self.try_open(live, live.current, &stored).await
     }
 
     /// Adds a version with the state of `source`. Without a payload, it is a destroyed one.
@@ -261,9 +300,7 @@ impl Merger<'_> {
         let source = history.version(live.current).cloned();
         let mut draft = Draft { history: History { versions: Vec::new(), ..history }, values: Values::new() };
         if source.is_some() {
-            let stored = versions::get(&**self.view, &live.name, live.current)?;
-            // A value that cannot be decrypted must not stop the restore that replaces it. It stays in the history.
-            let payload = self.open(live, stored.as_ref()).await.ok().flatten();
+            let payload = self.live_value(live).await?;
             self.append(&mut draft, &copy, live.current, payload.as_ref(), source.as_ref()).await?;
         }
         Ok(draft.into_records(copy))

@@ -226,6 +226,50 @@ async fn into_another_cluster() {
     assert!(server.can_log_in("main", FIRST));
 }
 
+/// Regression test: the restore of a folder made a password current that the database no longer accepted.
+#[tokio::test]
+async fn a_folder_keeps_the_password_that_its_database_has() {
+    let server = database();
+    let vault = Vault::start(&[]);
+    fill(&vault, &server, 86_400).await;
+    let backup = Backup::of(&vault).await;
+    for (round, is_deleted) in [false, true].into_iter().enumerate() {
+        vault.expect(Method::POST, "/v1/secrets/shop/db/rotate", Value::Null, 200).await;
+        write(&vault, &["shop/db"], "changed").await;
+        if is_deleted {
+            expect_code(&run(&vault, &["secret", "delete", "shop/db", "--yes"]), 0, "");
+        }
+        backup.restore(&vault, "FILE --prefix shop").await;
+        assert_eq!(state(&vault).await["shop/db"].0, "backed up");
+        let served = vault.expect(Method::GET, "/v1/secrets/shop/db", Value::Null, 200).await;
+        assert_eq!(served["version"], round + 2);
+        assert!(server.can_log_in("shop", served["password"].as_str().unwrap()));
+    }
+    vault.expect(Method::POST, "/v1/secrets/shop/db/rotate", Value::Null, 200).await;
+}
+
+#[tokio::test]
+async fn a_mount_is_not_taken_for_another_clusters_namesake() {
+    let source = Vault::start(&[]);
+    let scratch = Vault::start(&[]);
+    add_mounts(&source).await;
+    add_mounts(&scratch).await;
+    write(&source, &["/pay/key"], "backed up").await;
+    let message = refusal(restore(&scratch, "?mount=pay", backup(&source).await).await, 400).await;
+    assert!(message.contains("restore the whole backup into an empty vault"), "{message}");
+}
+
+/// Regression test: a cluster that was too old to pause restored the backup anyway, and rotated the original's passwords.
+#[tokio::test]
+async fn a_cluster_that_cannot_pause_refuses() {
+    let old = [("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", "12")];
+    let source = Vault::start(&old);
+    let copy = Vault::start(&old);
+    create_managed(&source, "shop/db").await;
+    let message = refusal(restore(&copy, "", backup(&source).await).await, 409).await;
+    assert!(message.contains("the cluster is at feature level 12"), "{message}");
+}
+
 /// Creates a secret whose target is never contacted.
 async fn create_managed(vault: &Vault, name: &str) {
     let target = json!({"type": "postgres", "hosts": ["127.0.0.1:1"]});

@@ -1,12 +1,15 @@
 //! Restoring a backup after its master key version was retired.
 
+use std::time::Duration;
+
 use hyperion_vault_fixtures::openbao::OpenBao;
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::verify::transit_vault;
-use super::{create, expect_value, rewrap};
+use super::{AwsVault, create, expect_value, rewrap, until};
 use crate::backup::{backup, refusal, restore};
+use crate::emulator::Failure;
 use crate::terminal::{expect_code, run};
 use crate::vault::{MASTER_KEY, Vault, expect};
 
@@ -101,4 +104,28 @@ async fn retired_version_needs_the_flag_and_spares_live_keys() {
     let ciphertext = json!({"ciphertext": encrypted["data"]["ciphertext"]});
     let decrypted = vault.expect(Method::POST, "/v1/keys/decrypt/later", ciphertext, 200).await;
     assert_eq!(decrypted["data"]["plaintext"], "dg==");
+}
+
+/// Regression: the deleted copy of a secret without history got no value if the KMS failed at that moment, so the next write
+/// erased the replaced value.
+#[tokio::test]
+async fn outage_stops_a_restore_that_could_not_keep_the_replaced_value() {
+    let aws = AwsVault::start(&[]);
+    aws.wait_ready().await;
+    aws.create("key", "monday").await;
+    expect_code(&run(&aws.vault, &["secret", "set", "key", "--keep", "0"]), 0, "");
+    let file = backup(&aws.vault).await;
+    aws.vault.expect(Method::PUT, "/v1/secrets/key", json!({"value": "tuesday"}), 200).await;
+
+    // The restore encrypts the backup's value, and then decrypts the live one for the copy.
+    let encryptions = || aws.emulator.stats().of("GenerateDataKey");
+    let before = encryptions();
+    aws.emulator.stall(&["GenerateDataKey"], Duration::from_millis(1_500));
+    let outage = async {
+        until("the restore encrypts", async || (encryptions() > before).then_some(())).await;
+        aws.emulator.fail(&["Decrypt"], Failure::Code("KMSInternalException"));
+    };
+    let (restored, ()) = tokio::join!(restore(&aws.vault, "?secret=key", file), outage);
+    assert_eq!(restored.status(), 503);
+    assert_eq!(aws.vault.expect(Method::GET, "/v1/secrets", Value::Null, 200).await[0]["version"], 2);
 }

@@ -29,6 +29,7 @@ pub(super) async fn stale_password() -> Stage {
     stage.call("POST db/config/main", superuser_connection(&postgres)).await;
     let file = backup(stage.vault()).await;
     stage.call("POST secrets/db/app/rotate", Value::Null).await;
+    stage.call("DELETE secrets/db/app", Value::Null).await;
     postgres.kill();
     assert!(restore(stage.vault(), "?prefix=db/", file).await.status().is_success());
     assert_eq!(stage.attempt("POST db/reset/main", Value::Null).await.0, 500);

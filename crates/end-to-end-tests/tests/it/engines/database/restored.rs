@@ -156,8 +156,10 @@ async fn a_restored_folder_is_tried_alone_and_a_recovery_tries_everything() {
     }
     let file = backup(&vault).await;
     vault.expect(Method::PUT, "/v1/secrets/shop/a-hung", json!({"description": "changed"}), 200).await;
-    post(&vault, "secrets/shop/own/rotate", NONE).await;
-    post(&vault, "secrets/shop/web/rotate", NONE).await;
+    for name in ["shop/own", "shop/web"] {
+        post(&vault, &format!("secrets/{name}/rotate"), NONE).await;
+        vault.expect(Method::DELETE, &format!("/v1/secrets/{name}"), NONE, 204).await;
+    }
     assert!(restore(&vault, "?prefix=shop/", file.clone()).await.status().is_success());
     let stale = ["rejected /secret/shop/own", "rejected /secret/shop/web", "unverified /secret/shop/a-hung"];
     lists(&vault, &stale).await;
