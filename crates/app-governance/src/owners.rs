@@ -5,7 +5,7 @@
 //! and the stored name, so that an owner cannot give access to anything outside the project's environments and their
 //! layers.
 
-mod announcement;
+pub(crate) mod announcement;
 mod credentials;
 mod kept;
 mod logins;
@@ -96,8 +96,13 @@ impl Owners {
             if roles.is_empty() {
                 return Err(AppError::Invalid("give access to at least one environment".to_owned()));
             }
-            let event =
-                self.direct_event(view, permit, AccessEventKind::GivenLasting, "", given_levels(access))?;
+            let event = announcement::direct_event(
+                permit,
+                AccessEventKind::GivenLasting,
+                "",
+                given_levels(access),
+                self.replica.now(view)?,
+            );
             Ok(Inviter::Owner { project, roles, event: Box::new(event) })
         };
         let about = audited_levels(permit, access)?;

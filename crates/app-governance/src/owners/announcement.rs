@@ -11,6 +11,7 @@ use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::project::{Project, ProjectId};
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::time::Timestamp;
 
 use super::members::level_of;
 use super::{Owners, caller_name, full_folder};
@@ -52,6 +53,23 @@ impl LastingChange {
     }
 }
 
+/// Builds an event whose actor is the caller. `access` has pairs of an environment and a level.
+pub(crate) fn direct_event(
+    permit: &ProjectPermit,
+    kind: AccessEventKind,
+    holder: &str,
+    access: Vec<(String, String)>,
+    at: Timestamp,
+) -> AccessEvent {
+    AccessEvent {
+        project: full_folder(permit).to_string(),
+        access,
+        holder: holder.to_owned(),
+        actor: caller_name(permit),
+        ..AccessEvent::new(kind, at)
+    }
+}
+
 impl Owners {
     /// Adds the commands that queue the events for a change of lasting access. The events are not added to the audit
     /// record, whose `rights` field already lists the change.
@@ -67,28 +85,10 @@ impl Owners {
         for (kind, access) in
             [(AccessEventKind::Ended, change.ended), (AccessEventKind::GivenLasting, change.given)]
         {
-            let event = self.direct_event(view, permit, kind, holder, access)?;
+            let event = direct_event(permit, kind, holder, access, self.replica.now(view)?);
             self.announce_direct(view, project, event, &[], commands)?;
         }
         Ok(())
-    }
-
-    /// Builds an event whose actor is the caller. `access` has pairs of an environment and a level.
-    pub(super) fn direct_event(
-        &self,
-        view: &View,
-        permit: &ProjectPermit,
-        kind: AccessEventKind,
-        holder: &str,
-        access: Vec<(String, String)>,
-    ) -> Result<AccessEvent, AppError> {
-        Ok(AccessEvent {
-            project: full_folder(permit).to_string(),
-            access,
-            holder: holder.to_owned(),
-            actor: caller_name(permit),
-            ..AccessEvent::new(kind, self.replica.now(view)?)
-        })
     }
 
     /// Adds the commands that queue the event.

@@ -23,7 +23,7 @@ use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::table::timeline;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
-use super::announcement::Announcement;
+use super::announcement::{Announcement, direct_event};
 use super::members::{assignee, check_recipient, level_of, notify_if_login_needed};
 use super::requests::close_covered;
 use super::{Grantee, Owners, audited_levels, caller_name, parse_level};
@@ -257,7 +257,7 @@ impl Owners {
             let own = Vec::from_iter(listed.iter().filter(|it| it.is_active == is_given));
             let Some(project) = own.first().map(|it| it.grant.project) else { continue };
             let access = own.iter().map(|it| (it.environment.clone(), it.level.to_owned())).collect();
-            let mut event = self.direct_event(view, permit, kind, holder.label(), access)?;
+            let mut event = direct_event(permit, kind, holder.label(), access, self.replica.now(view)?);
             event.reason = change.reason_for_end();
             event.duration = change.duration.filter(|_| is_given);
             let given = Vec::from_iter(own.iter().filter(|_| is_given).map(|it| it.grant.clone()));

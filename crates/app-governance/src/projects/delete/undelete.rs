@@ -2,12 +2,15 @@
 //! that the deletion revoked, temporary access and previews stay gone.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use hyperion_vault_app::access::identity::{Revised, RightsReader, RoleChange};
+use hyperion_vault_app::cluster_settings::ClusterSettings;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::date;
 use hyperion_vault_app::secrets::environments::can_be_undeleted;
 use hyperion_vault_app::secrets::steps::SecretStep;
+use hyperion_vault_core::access_event::AccessEventKind;
 use hyperion_vault_core::identity::IdentityKind;
 use hyperion_vault_core::name::{RoleName, SecretName};
 use hyperion_vault_core::project::{
@@ -19,6 +22,7 @@ use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::table::identities::UniqueKey;
 
 use super::remember::{has_role_in, remaining_secrets, undeletable};
+use crate::owners::announcement::direct_event;
 use crate::projects::folder;
 use crate::projects::holders::display_name;
 use crate::projects::plan::{Planner, parse_environment};
@@ -181,6 +185,8 @@ impl Planner<'_, '_> {
     ) -> Result<(), AppError> {
         let assignments = self.assignments()?;
         let rights = RightsReader::new(assignments.reader)?;
+        let settings =
+            ClusterSettings::new(Arc::clone(&self.projects.replica), Arc::clone(&self.projects.grants));
         let mut records = BTreeMap::new();
         for member in &deleted.members {
             let Some(stored) = assignments.reader.find(member.kind, UniqueKey::Id(member.id))? else {
@@ -188,8 +194,10 @@ impl Planner<'_, '_> {
             };
             let kind = if member.kind == IdentityKind::Group { "group" } else { "person" };
             let name = display_name(&stored.identity, rights.mounts());
-            let mut elsewhere = project.deleted().iter().flat_map(|other| &other.members);
-            let has_others = has_role_in(project, &stored.identity) || elsewhere.any(|it| it.id == member.id);
+            // Someone whose last role ended with a later deletion has not left.
+            let later = project.deleted().iter().filter(|other| other.deleted_at >= deleted.deleted_at);
+            let has_others = has_role_in(project, &stored.identity)
+                || later.flat_map(|other| &other.members).any(|it| it.id == member.id && !it.had_others);
             if stored.identity.is_disabled {
                 self.warn(format!("the {kind} {name} gets no access, because they are disabled"));
             } else if member.had_others && !has_others {
@@ -200,6 +208,15 @@ impl Planner<'_, '_> {
                     "restore",
                     format_args!("the {} access of {kind} {name} to {path}", level.as_str()),
                 );
+                let access = vec![(environment.name.to_string(), level.as_str().to_owned())];
+                let event =
+                    direct_event(self.permit, AccessEventKind::GivenLasting, &name, access, assignments.now);
+                self.plan.commands.extend(settings.announce(
+                    self.view,
+                    project.id,
+                    &event,
+                    assignments.entropy,
+                )?);
                 // Two members may have been merged into one.
                 let record =
                     records.entry((member.kind, stored.identity.id)).or_insert(Revised::from(stored));

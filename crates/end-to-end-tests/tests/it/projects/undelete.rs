@@ -1,5 +1,7 @@
 //! An owner brings a deleted environment back.
 
+use hyperion_vault_fixtures::wait::until;
+use hyperion_vault_fixtures::webhook::Receiver;
 use serde_json::{Value, json};
 
 use super::{Caller, assert_mentions, column};
@@ -192,6 +194,32 @@ async fn access_that_has_ended_since_does_not_return() {
         outsider.get("secret/data/shop/prod", 403).await;
     }
     assert!(!shop.ada.get("@/shop/access", 200).await.to_string().contains("offboarded"));
+}
+
+/// Regression test: a role in a second deleted environment hid that someone had left, and nobody was told who returned.
+#[tokio::test]
+async fn only_members_who_have_not_left_return_and_are_announced() {
+    let vault = start();
+    let shop = Shop::new(&vault).await;
+    let left = shop.member("left", json!({"base": "read", "dev": "read", "prod": "read"})).await;
+    let stays = shop.member("stays", json!({"dev": "read", "prod": "read"})).await;
+    shop.change("delete", "prod", 200).await;
+    shop.change("delete", "dev", 200).await;
+    shop.grant("left", json!({"base": "none"})).await;
+    let team = Receiver::start();
+    expect_code(&run_piped(&vault, &["notify", "add", "team", "--access", "all"], team.url()), 0, "added");
+
+    assert_mentions(&shop.change("undelete", "prod", 200).await["warnings"], "staff/left gets no access");
+    left.get("secret/data/shop/prod", 403).await;
+    assert_eq!(stays.value("shop/prod").await, "prod");
+    let message = until("the return is announced", async || {
+        team.requests()
+            .into_iter()
+            .map(|request| request.body)
+            .find(|body| body.contains("access.given_lasting"))
+    })
+    .await;
+    assert!(message.contains("staff/stays") && message.contains("prod"), "{message}");
 }
 
 #[tokio::test]
