@@ -141,6 +141,11 @@ impl Call {
         self.guard.access.could_read(principal, name, self.client)
     }
 
+    /// Whether a secret of this name needs no token, although it would need one in a project.
+    pub fn is_unprotected(&self, name: &SecretName) -> Result<bool, RequestError> {
+        Ok(self.guard.access.is_unprotected(name)?)
+    }
+
     /// Authenticates a reader and parses the JSON body.
     pub async fn reader_with<T: DeserializeOwned>(&mut self) -> Result<(Reader, T), RequestError> {
         self.reader()?;

@@ -164,11 +164,13 @@ impl Secrets {
     /// deleted, as Vault clients do, undeletes that version.
     ///
     /// # Errors
-    /// [`AppError::NotFound`] if there is nothing to undelete, or [`AppError::Conflict`] if the name has been reused.
+    /// [`AppError::NotFound`] if there is nothing to undelete, or [`AppError::Conflict`] if the name has been reused, or if
+    /// the secret was an environment and its name now `is_unprotected`, so that it could be read without a token.
     pub async fn undelete(
         &self,
         permit: SecretPermit,
         id: Option<SecretId>,
+        is_unprotected: bool,
         audit: &mut AuditContext,
     ) -> Result<Secret, AppError> {
         let name = permit.name_for(Operation::Restore)?;
@@ -183,6 +185,9 @@ impl Secrets {
             return changed_secret(self.replica.change(command, audit).await?);
         }
         let hidden = self.replica.check_state(|view| find_deleted(view, name, id)).await?;
+        if is_unprotected {
+            environments::refuse_former_environment(&self.replica.view(), &hidden)?;
+        }
         let secret = self.undelete_hidden(hidden.name, audit).await?;
         environments::warn_of_undeletion(&self.replica.view(), &secret);
         Ok(secret)

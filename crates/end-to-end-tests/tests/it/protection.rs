@@ -101,6 +101,19 @@ async fn project_needs_a_token_that_may_read() {
     }
 }
 
+/// Regression test: the environments of a deleted project came back readable without a token.
+#[tokio::test]
+async fn environment_is_undeleted_only_into_a_project() {
+    let vault = start(&[], &[]).await;
+    cli(&vault, "project create shop -e prod", "");
+    cli(&vault, "project delete shop --yes", "");
+    let refused = send(&vault, ADMIN, "POST secrets/shop/prod/undelete", json!({}), 409).await;
+    assert!(refused.to_string().contains("first run `hyperion-vault project create shop`"), "{refused}");
+    cli(&vault, "project create shop", "");
+    cli(&vault, "secret undelete shop/prod", "");
+    expect_reads(&vault, "", "shop/prod", 401).await;
+}
+
 #[tokio::test]
 async fn deny_protects_until_it_is_deleted_and_ends_a_watch() {
     let vault = start(&[], &["pay/card"]).await;

@@ -29,8 +29,8 @@ use crate::projects::plan::{Planner, parse_environment};
 use crate::projects::roles::invalid_rule;
 
 const NO_SUCH_PROJECT: AppError = AppError::NotFound(
-    "no such project; a deleted project's environments cannot be undeleted, but `hyperion-vault secret undelete PROJECT/` \
-     brings back its secrets, and `hyperion-vault project create PROJECT` adopts them",
+    "no such project; a deleted project's environments cannot be undeleted, but after `hyperion-vault project create PROJECT`, \
+     `hyperion-vault secret undelete PROJECT/` brings back its secrets, which `project create -e` then adopts",
 );
 
 impl Planner<'_, '_> {
