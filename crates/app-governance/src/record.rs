@@ -49,10 +49,9 @@ pub use facts::{
     Acquisition, AcquisitionEvent, Credential, CredentialHistory, Disclosed, Disclosure, Reader, Reading,
     Seen, Span, Stamp, Transfer, TransferKind, Write,
 };
-pub use method_moves::has_method_moves;
 pub(crate) use missing::Missing;
 pub use query::Recorded;
-pub use restore::{Import, has_sign_offs};
+pub use restore::Import;
 pub use retire::Ended;
 pub(crate) use sign_off::{Basis, Confirmation, VersionMark};
 pub use sign_off::{SignOff, Verdict};

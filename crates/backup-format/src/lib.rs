@@ -55,7 +55,7 @@ pub struct Header {
     pub log_index: u64,
     /// The replicated clock at `log_index`.
     pub time: Timestamp,
-    /// The feature level that a reader must support, which may be below the cluster's.
+    /// The feature level that a reader must support.
     pub feature_level: u32,
     pub counts: Counts,
     /// The key for the trailer's MAC and the MACs of roles and tokens.

@@ -14,9 +14,8 @@ use hyperion_vault_audit::Record;
 use hyperion_vault_core::auth::{AuthMount, ClusterSetting};
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
 use hyperion_vault_core::service_token::Accessor;
+use hyperion_vault_core::state::table::cluster_settings;
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
-use hyperion_vault_core::state::table::{cluster_settings, facts};
-use hyperion_vault_core::state::{Rows, StateFault};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use minicbor::{Decode, Encode};
 
@@ -52,11 +51,6 @@ impl MethodMove {
             to: path(record.name.as_ref()?)?,
         })
     }
-}
-
-/// Whether the record has moves of auth methods. Releases below feature level 17 treat those rows as damaged.
-pub fn has_method_moves(rows: &dyn Rows) -> Result<bool, StateFault> {
-    Ok(!facts::page(rows, &[Table::MethodMoves as u8], None, 1)?.is_empty())
 }
 
 /// An auth method that is enabled now.

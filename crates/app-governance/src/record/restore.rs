@@ -6,13 +6,12 @@
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::grants::KeySet;
 use hyperion_vault_cluster::InternalCall;
-use hyperion_vault_core::state::table::facts::{self, SealedFact};
+use hyperion_vault_core::state::table::facts::SealedFact;
 use hyperion_vault_core::state::table::meta;
-use hyperion_vault_core::state::{Rows, StateFault};
 use hyperion_vault_core::time::Timestamp;
 
 use super::row::{Ledger, PROOFS_SINCE, Row};
-use super::store::{Table, open};
+use super::store::open;
 use super::{AccessRecord, Gap, GapCause};
 
 /// What a backup says about the coverage of its record.
@@ -24,13 +23,6 @@ pub struct Import {
     is_damaged: bool,
     /// The latest progress of any node. It is used instead of `complete_until` if all nodes had stopped.
     last_stored_at: Timestamp,
-}
-
-/// Whether the record has confirmations or acknowledgements. Releases below feature level 17 treat those rows as
-/// damaged.
-pub fn has_sign_offs(rows: &dyn Rows) -> Result<bool, StateFault> {
-    let has_rows = |table: Table| facts::page(rows, &[table as u8], None, 1).map(|page| !page.is_empty());
-    Ok(has_rows(Table::Confirmations)? || has_rows(Table::Acknowledgements)?)
 }
 
 impl AccessRecord {
