@@ -190,7 +190,8 @@ def test_a_deleted_users_token_is_probed_before_the_child_that_deleted_the_user(
 )
 def test_only_a_batch_token_may_outlast_its_prefix_on_openbao(kind: str, prefix: str, is_deliberate: bool) -> None:
     world = World(last_step=Step("POST", f"sys/leases/revoke-prefix/{prefix}"))
-    issued = Response(200, {"auth": {"client_token": "a", "token_type": kind, "metadata": {"role_name": "web"}}})
+    auth = {"client_token": "a", "token_type": kind, "orphan": True, "metadata": {"role_name": "web"}}
+    issued = Response(200, {"auth": auth})
     world.observe(Exchange(Step("POST", "auth/approle/login"), issued, issued))
     lookup = Exchange(Step("POST", "auth/token/lookup", {"token": "a"}), Response(200, {}), Response(403, {}))
     assert _is_explained(Case(lookup, world, "status", 200, 403)) == is_deliberate

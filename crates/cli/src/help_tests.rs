@@ -52,7 +52,7 @@ fn long_help_is_preserved() {
         ("run", "Signals are forwarded"),
         ("login", "VAULT_TOKEN_FILE"),
         ("status", "requires an admin token"),
-        ("cluster recover", "Stop this node first"),
+        ("cluster recover", "Stop this node and the other members first"),
         ("kms check", "Nothing is changed or stored"),
         ("backup", "without the master key"),
         ("restore", "fully verified"),

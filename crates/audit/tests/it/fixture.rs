@@ -71,7 +71,9 @@ pub(crate) fn files(path: &Path) -> Vec<PathBuf> {
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .filter(|file| file != path && !file.to_string_lossy().ends_with(".lock"))
-        .filter(|file| !file.to_string_lossy().contains(".unarchived-"))
+        .filter(|file| {
+            ![".unarchived-", ".unreported-"].iter().any(|note| file.to_string_lossy().contains(note))
+        })
         .collect();
     files.sort();
     files.push(path.to_owned());

@@ -67,6 +67,11 @@ fn assert_compatible(guarantee: &str, release: &Path, broken: &[String]) {
     );
 }
 
+/// Whether the changelog says that `subject` has a new `aspect`, such as a default, which makes that break deliberate.
+fn is_listed(subject: &str, aspect: &str) -> bool {
+    crate::docs::document("CHANGELOG.md").contains(&format!("`{subject}` has a new {aspect}"))
+}
+
 /// Opens the files of one node.
 async fn open(release: &Path, name: &str, manifest: &Manifest) -> Vault {
     let mut vault = manifest.vault(&[]);

@@ -83,7 +83,7 @@ fn open(url: &str, settings: &Settings) -> BucketBackups {
 }
 
 fn content(bytes: usize) -> Vec<u8> {
-    let mut content = b"no two parts of this are the same".repeat(bytes / 33 + 1);
+    let mut content = b"no two parts of it are the same!\n".repeat(bytes / 33 + 1);
     content.truncate(bytes);
     content
 }

@@ -71,7 +71,7 @@ async fn upload_backup(bytes: usize) {
 }
 
 fn content(bytes: usize) -> Vec<u8> {
-    let mut content = b"no two parts of this are the same".repeat(bytes / 33 + 1);
+    let mut content = b"no two parts of it are the same!\n".repeat(bytes / 33 + 1);
     content.truncate(bytes);
     content
 }

@@ -55,7 +55,9 @@ fn a_new_field_has_the_newest_level_and_a_released_one_keeps_its_own() {
     for (operation, field) in declared() {
         let name = format!("{operation}: {}", field.name);
         removed.remove(&name);
-        if !released.contains_key(&name) && is_in_new_engine(&operation) {
+        // A reset must end logins during an upgrade too. It stores no field that an older member could ignore.
+        let is_stored = field.name != "end_logins";
+        if !released.contains_key(&name) && (!is_stored || is_in_new_engine(&operation)) {
             continue;
         }
         if field.since != released.get(&name).copied().unwrap_or(FEATURE_LEVEL) {

@@ -116,12 +116,13 @@ async fn accepts_only_the_implied_rule(node: &Server) {
     assert!(written.headers()["x-vault-notice"].to_str().unwrap().contains(field));
 
     claims["project_id"] = json!("1");
-    let (status, refusal) = write(json!({"bound_claims": claims, field: true})).await;
-    assert!(status == 400 && refusal.to_string().contains("all nodes must run"), "{status} {refusal}");
-    // The older node admits merge requests from now on, so this one must not claim otherwise.
-    assert_eq!(write(json!({"bound_claims": claims})).await.0, 204);
-    assert_eq!(read().await[field], Value::Null);
-    assert_eq!(write(json!({field: false})).await.0, 204);
+    // With these claims, the older node would admit merge requests.
+    for body in [json!({"bound_claims": claims, field: true}), json!({"bound_claims": claims})] {
+        let (status, refusal) = write(body).await;
+        assert!(status == 400 && refusal.to_string().contains("all nodes must run"), "{status} {refusal}");
+    }
+    assert_eq!(write(json!({"bound_claims": claims, field: false})).await.0, 204);
+    assert_ne!(read().await[field], true);
 }
 
 /// The first start and each refusal wait three seconds for the level to rise.

@@ -6,7 +6,7 @@ use fastrand::Rng;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{get, log_in, post, put_secret, status, texts, user, with_userpass};
+use super::{get, log_in, post, status, texts, user, with_userpass};
 use crate::engines::create_token;
 use crate::test_env;
 use crate::vault::{ADMIN, Vault};
@@ -262,7 +262,8 @@ async fn templates_of_login_roles_and_groups_are_conditions() {
 #[tokio::test]
 async fn ambiguous_and_unknown_paths_get_no_plain_answer() {
     let vault = with_mounts().await;
-    put_secret(&vault, "legacy/bob/x").await;
+    post(&vault, "secrets?mount=secret", json!({"name": "legacy/bob/x", "kind": "manual", "value": "v"}))
+        .await;
     for (text, meant, has_warning) in [
         ("ada/x", "/secret/ada/x", false),
         ("db/password", "/secret/db/password", false),

@@ -53,18 +53,16 @@ async fn tokens_of_a_merged_entity_are_reviewed_and_end_with_their_descendants()
     let kept = own(&vault, &tokens[0], "entity_id").await;
     let merged = own(&vault, &tokens[1], "entity_id").await;
     post(&vault, "identity/entity/merge", json!({"to_entity_id": kept, "from_entity_ids": [merged]})).await;
-    post(&vault, "auth/other/users/king", json!({"token_roles": []})).await;
 
-    let holders = async || get(&vault, "admin/access/holders?role=shop").await["subjects"].take();
-    assert_eq!(texts(&holders().await, "/name"), ["other/king"]);
     for (who, is_allowed) in [("person:king", true), ("ada", true), ("bob", false)] {
         let found = get(&vault, &format!("admin/access?who={who}&name=shop/db")).await["findings"].take();
         assert_eq!(texts(&found, "/subject/kind"), ["person"]);
         assert_eq!(found[0]["allowed"], is_allowed, "{who}");
     }
+    post(&vault, "auth/other/users/king", json!({"token_roles": []})).await;
+    assert_eq!(get(&vault, "admin/access/holders?role=shop").await["subjects"], json!([]));
     let report = post(&vault, "admin/people/offboard", json!({"name": "ada"})).await;
     assert_eq!(report["revoked_tokens"], tokens.len());
-    assert_eq!(holders().await, json!([]));
     assert_eq!(texts(&get(&vault, "tokens?given=true").await, "/identity"), ["userpass/bob"]);
     assert_eq!(status(&vault, &bob, "auth/token/lookup-self").await, 200);
 }

@@ -45,7 +45,8 @@ async fn deny_on_the_data_path_covers_native_only_operations() {
         caller.expect(request, 403).await;
     }
     let rotated = role_holder(&fixture, "rotate").await.json("POST /v1/secrets/app/db/rotate").await;
-    assert_eq!(rotated["value"], fixture.admin.json("GET /v1/secrets/app/db").await["value"]);
+    assert_eq!(rotated["version"], fixture.admin.json("GET /v1/secrets/app/db").await["version"]);
+    assert_eq!(rotated.get("value"), None);
 }
 
 /// Regression test: signing in created a session without a use limit.

@@ -67,7 +67,7 @@ async fn rejects_structural_corruption() {
         (joined(&[&lines[..5], &lines[6..]].concat()), "line"),
         (file.replacen("_backup\":3", "_backup\":5", 1), "format 5"),
         (file.replacen("\"feature_level\":", "\"feature_level\":9", 1), "feature level"),
-        (format!("{}{}\n", lines[0], "x".repeat(2 << 20)), "too long"),
+        (format!("{}\n{}\n", lines[0].trim_end(), "x".repeat(2 << 20)), "line 2: the line is longer than"),
     ] {
         let message = refusal(restore(&vault, "", damaged).await, 400).await;
         assert!(message.contains(reason), "{reason}: {message}");

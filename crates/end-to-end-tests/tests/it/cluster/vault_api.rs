@@ -82,7 +82,7 @@ async fn lagging_follower_reads_every_acknowledged_write() {
     pair.at_leader("POST ssh/config/ca", json!({"key_type": "ed25519"})).await;
 
     let get = |line| pair.at_follower(ADMIN, line, Value::Null);
-    for line in ["GET secrets/app", "GET secret/data/app?consistency=local"] {
+    for line in ["GET secrets/app?consistency=local", "GET secret/data/app?consistency=local"] {
         assert!(expect(get(line), 200).await.to_string().contains("earlier"), "{line}");
     }
     let lines = [

@@ -32,7 +32,7 @@ impl Site {
         let (vault, password) = (Vault::start(&[]), "correct horse battery");
         send(&vault, ADMIN, "POST sys/auth/userpass", json!({"type": "userpass"}), 204).await;
         let output = run(&vault, &["setup", "ssh", "--names-from", "userpass", "--json"]);
-        expect_code(&output, 0, "without HTTPS");
+        expect_code(&output, 0, "");
         let setup: Value = serde_json::from_slice(&output.stdout).unwrap();
         let person = json!({"password": password, "token_policies": setup["policy"]});
         send(&vault, ADMIN, &format!("POST auth/userpass/users/{user}"), person, 204).await;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use super::stored::releases;
-use super::{WRITTEN, assert_compatible};
+use super::{WRITTEN, assert_compatible, is_listed};
 
 /// One OpenAPI document.
 #[derive(Clone, Copy)]
@@ -291,7 +291,13 @@ fn load_current() -> Value {
 fn api_is_backward_compatible() {
     for release in releases() {
         let (known, current) = (read(&release.join("openapi.json")), load_current());
-        assert_compatible(WRITTEN, &release, &broken(Document(&known), Document(&current)));
+        let mut broken = broken(Document(&known), Document(&current));
+        // Such a line has the method, the path, a status of success and the difference.
+        broken.retain(|line| {
+            line.split_once(" 20")
+                .is_none_or(|(route, _)| !is_listed(&route.replace("{}", "NAME"), "response"))
+        });
+        assert_compatible(WRITTEN, &release, &broken);
     }
 }
 

@@ -7,7 +7,7 @@ use hyperion_vault_server::config::settings_table::{Default, Setting, TABLE, Val
 use serde::{Deserialize, Serialize};
 
 use super::stored::releases;
-use super::{WRITTEN, assert_compatible};
+use super::{WRITTEN, assert_compatible, is_listed};
 
 /// The properties of a setting that must stay compatible.
 #[derive(Clone, Serialize, Deserialize)]
@@ -89,17 +89,13 @@ fn broken(before: &Settings, now: &Settings) -> Vec<String> {
     before.iter().filter_map(broken).collect()
 }
 
-fn is_new_default_listed(name: &str) -> bool {
-    crate::docs::document("CHANGELOG.md").contains(&format!("`{name}` has a new default"))
-}
-
 #[test]
 fn settings_are_backward_compatible() {
     for release in releases() {
         let text = fs::read_to_string(release.join("settings.json")).unwrap();
         let known: Settings = serde_json::from_str(&text).unwrap();
         let mut now = load_current();
-        now.iter_mut().filter(|(name, _)| is_new_default_listed(name)).for_each(|(name, setting)| {
+        now.iter_mut().filter(|(name, _)| is_listed(name, "default")).for_each(|(name, setting)| {
             setting.default = known.get(name).and_then(|known| known.default.clone());
         });
         assert_compatible(WRITTEN, &release, &broken(&known, &now));

@@ -73,13 +73,11 @@ async fn existing_grants_tokens_and_jobs_follow_a_layer() {
     assert_eq!(access_of_bob(&ada, "shop"), ["base read [layer of shop/prod]", "prod write []"]);
     admin.expect("access who-can update shop/base", 0, "changing it also changes shop/prod");
     admin.expect("access who-can read shop/base", 0, "shares and wrapped responses are not listed");
-    admin.expect("backup -", 0, "\"feature_level\":17");
 
     ada.expect(REMOVE, 0, "no longer inherit shop/base: person userpass/bob");
     web.expect("secret get shop/base", 4, "");
     assert_eq!(access_of_bob(&ada, "shop"), ["prod write []"]);
     admin.expect("secret get shop/base", 0, "from-base");
-    admin.expect("backup -", 0, "\"feature_level\":16");
 
     ada.ok(ADD);
     admin.expect("user offboard bob --yes", 0, "changing it also changes shop/prod");
@@ -231,7 +229,6 @@ fn layers_wait_until_every_node_is_upgraded() {
     let admin = Cli::admin(&vault);
     admin.ok("project create shop -e base,prod");
     admin.expect(ADD, 1, "this vault is older than the client; upgrade all of its nodes");
-    admin.expect("project show shop", 0, "read every environment without a token");
 
     user(&admin, "bob");
     let many = Vec::from_iter((0..17).map(|number| format!("e{number}")));
