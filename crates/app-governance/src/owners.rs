@@ -5,7 +5,7 @@
 //! and the stored name, so that an owner cannot give access to anything outside the project's environments and their
 //! layers.
 
-pub(crate) mod announcement;
+mod announcement;
 mod credentials;
 mod kept;
 mod logins;
@@ -26,7 +26,6 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::access_event::AccessEventKind;
 use hyperion_vault_core::auth::SettingKind;
-use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::policy::{Principal, ProjectPermit};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::project::{AccessLevel, PROJECT_ENVIRONMENTS_MAX, Project};
@@ -42,6 +41,8 @@ pub use requests::{ListedRequest, ListedStep, NewRequest, RequestAction};
 pub use temporary::{ListedGrant, TemporaryChange};
 
 use crate::projects::Projects;
+pub use crate::projects::actor::full_folder;
+use crate::projects::actor::{caller_name, direct_event};
 use crate::review::AccessReview;
 
 pub struct Owners {
@@ -96,7 +97,7 @@ impl Owners {
             if roles.is_empty() {
                 return Err(AppError::Invalid("give access to at least one environment".to_owned()));
             }
-            let event = announcement::direct_event(
+            let event = direct_event(
                 permit,
                 AccessEventKind::GivenLasting,
                 "",
@@ -108,16 +109,6 @@ impl Owners {
         let about = audited_levels(permit, access)?;
         Box::pin(self.logins.invite_as(InternalCall, permit.caller(), invitee, &inviter, about, audit)).await
     }
-}
-
-pub fn full_folder(permit: &ProjectPermit) -> FullPath {
-    FullPath::of(permit.caller().mount.path(), permit.folder().as_str())
-}
-
-/// Returns the name of the caller's login or token, to record who gave the access.
-fn caller_name(permit: &ProjectPermit) -> String {
-    let caller = permit.caller();
-    caller.entity.as_ref().map_or(caller.token.as_str(), |entity| entity.login.as_str()).to_owned()
 }
 
 /// Returns `None` for the level `none`.

@@ -4,6 +4,7 @@
 //!
 //! Start with `projects/change.rs`. Every change is planned from one view of the state, and committed as one batch.
 
+pub(crate) mod actor;
 mod advice;
 mod change;
 pub(crate) mod credentials;

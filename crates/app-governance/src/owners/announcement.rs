@@ -11,10 +11,10 @@ use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::project::{Project, ProjectId};
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::table::meta;
-use hyperion_vault_core::time::Timestamp;
 
+use super::Owners;
 use super::members::level_of;
-use super::{Owners, caller_name, full_folder};
+use crate::projects::actor::direct_event;
 
 /// A queued event, with what the audit record needs to describe it.
 pub(super) struct Announcement {
@@ -50,23 +50,6 @@ impl LastingChange {
             given: given.filter_map(pair).collect(),
             ended: ended.iter().filter_map(|grant| pair(&grant.role)).collect(),
         }
-    }
-}
-
-/// Builds an event whose actor is the caller. `access` has pairs of an environment and a level.
-pub(crate) fn direct_event(
-    permit: &ProjectPermit,
-    kind: AccessEventKind,
-    holder: &str,
-    access: Vec<(String, String)>,
-    at: Timestamp,
-) -> AccessEvent {
-    AccessEvent {
-        project: full_folder(permit).to_string(),
-        access,
-        holder: holder.to_owned(),
-        actor: caller_name(permit),
-        ..AccessEvent::new(kind, at)
     }
 }
 

@@ -23,10 +23,10 @@ use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::table::timeline;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
-use super::announcement::{Announcement, direct_event};
+use super::announcement::Announcement;
 use super::members::{assignee, check_recipient, level_of, notify_if_login_needed};
 use super::requests::close_covered;
-use super::{Grantee, Owners, audited_levels, caller_name, parse_level};
+use super::{Grantee, Owners, audited_levels, caller_name, direct_event, parse_level};
 use crate::projects::{DURATION_DAYS_MAX, NO_SUCH_ENVIRONMENT};
 use crate::review::routes::Source;
 use crate::review::{Directory, Subject, SubjectKind};

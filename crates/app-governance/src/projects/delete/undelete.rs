@@ -22,7 +22,7 @@ use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::table::identities::UniqueKey;
 
 use super::remember::{has_role_in, remaining_secrets, undeletable};
-use crate::owners::announcement::direct_event;
+use crate::projects::actor::direct_event;
 use crate::projects::folder;
 use crate::projects::holders::display_name;
 use crate::projects::plan::{Planner, parse_environment};
