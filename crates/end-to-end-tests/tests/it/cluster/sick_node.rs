@@ -19,8 +19,12 @@ use crate::watch::stream::Stream;
 /// Makes a load balancer's health check, and returns whether the node asks its clients to reconnect.
 async fn turns_clients_away(cluster: &Cluster, id: u64) -> bool {
     cluster.request(id, Method::GET, "/servingz").send().await.unwrap();
-    let response = cluster.request(id, Method::GET, "/healthz").send().await.unwrap();
-    response.headers().get("connection").is_some_and(|value| value == "close")
+    match cluster.request(id, Method::GET, "/healthz").send().await {
+        Ok(response) => response.headers().get("connection").is_some_and(|value| value == "close"),
+        // The check makes the node close its idle connections, and this request may just have taken one.
+        Err(error) if error.is_request() && !error.is_connect() && !error.is_timeout() => true,
+        Err(error) => panic!("{error:?}"),
+    }
 }
 
 /// Regression test: the leader kept leading, rotated nothing, blamed the KMS and served no metrics.
