@@ -20,7 +20,7 @@ use fastrand::Rng;
 use futures::FutureExt;
 use serde_json::{Value, json};
 
-use crate::backup::{backup, restore_whole};
+use crate::backup::{backup, restore, restore_whole};
 use crate::ldap::slapd::Slapd;
 use crate::test_env;
 use crate::web_ui::issuer::Issuer;
@@ -87,8 +87,12 @@ async fn career(slapd: &Slapd, issuer: &Issuer, seed: u64) {
         company.rename(STEPS, &mut rng).await;
     }
     if rng.usize(..4) == 0 {
-        // The manual says to repeat the offboarding after a restore.
-        restore_any(&company, &backups, &mut rng).await;
+        let file = rng.choice(&backups).unwrap();
+        restore_whole(&company.vault, file).await;
+        assert!(!company.can_begin_login().await, "{way:?}: a restore let them in");
+        assert!(company.sign_on().await.is_err(), "{way:?}: a restore let them sign on");
+        // The manual says to repeat the offboarding after such a restore.
+        assert_eq!(restore(&company.vault, "?revive_tokens=true", file.clone()).await.status(), 204);
         report = offboard(&company).await;
     }
     assert!(!company.can_begin_login().await, "{way:?}: they can still log in");

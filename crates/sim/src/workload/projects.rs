@@ -43,6 +43,7 @@ pub(super) async fn step(client: &Client) {
         if let Some(refusal) = response.filter(|response| response.status == 400)
             && let error = refusal.field("/error")
             && error != "there is no project outlet"
+            && !error.to_string().contains("shop has no deleted environment")
         {
             client.cluster.world.trace.violation(format!("unexpected refusal of a project change: {error}"));
         }
