@@ -30,7 +30,7 @@ impl Body {
     /// Parses a JSON object. Numbers keep their precision.
     pub fn parse(json: &str) -> Result<Body> {
         let members: BTreeMap<String, &RawValue> =
-            serde_json::from_str(json).map_err(|error| malformed("a JSON object", &error))?;
+            serde_json::from_str(json).map_err(|error| malformed("a JSON object", json, &error))?;
         let member = |value: &RawValue| Member::Value(Zeroizing::new(value.get().into()));
         Ok(Body(members.into_iter().map(|(name, value)| (name, member(value))).collect()))
     }
@@ -42,7 +42,7 @@ impl Body {
 
     /// Like [`Body::add_text`], for any JSON value.
     pub fn add_json(&mut self, name: &str, json: &str) -> Result<()> {
-        let value: &RawValue = serde_json::from_str(json).map_err(|error| malformed("JSON", &error))?;
+        let value: &RawValue = serde_json::from_str(json).map_err(|error| malformed("JSON", json, &error))?;
         self.add(name, Zeroizing::new(value.get().into()))
     }
 
@@ -169,13 +169,9 @@ fn joined(open: &str, parts: &[Json], separator: &str, close: &str) -> Json {
 }
 
 /// Omits the parser's message, which can quote the input.
-fn malformed(expected: &str, error: &serde_json::Error) -> crate::AdminError {
-    let advice = hyperion_vault_api::json::syntax_advice(error);
-    invalid(format!(
-        "expected {expected} (error at line {}, column {}): {advice}",
-        error.line(),
-        error.column()
-    ))
+fn malformed(expected: &str, json: &str, error: &serde_json::Error) -> crate::AdminError {
+    let fault = hyperion_vault_core::syntax::JsonFault::find(json.as_bytes(), error);
+    invalid(format!("expected {expected}{}", fault.map(|fault| format!(": {fault}")).unwrap_or_default()))
 }
 
 fn mixed(name: &str) -> crate::AdminError {

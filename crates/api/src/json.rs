@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use hyperion_vault_core::syntax::JsonFault;
 use serde::de::{DeserializeOwned, Deserializer, Error as _, Visitor};
 use serde::{Deserialize, forward_to_deserialize_any};
 use serde_json::value::RawValue;
@@ -21,10 +22,17 @@ pub struct InvalidBody {
 /// # Errors
 /// Returns [`InvalidBody`] with the position and the expected input. Nesting is limited to 128 levels.
 pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, InvalidBody> {
-    serde_json::from_slice(body).map(|Object(value)| value).map_err(|error| InvalidBody {
-        reason: describe(&error, &|| field_at(body, &error, declared_fields::<T>())),
-        line: error.line(),
-        column: error.column(),
+    serde_json::from_slice(body).map(|Object(value)| value).map_err(|error| {
+        match JsonFault::find(body, &error) {
+            Some(JsonFault { line, column, cause }) => {
+                InvalidBody { reason: format!("malformed JSON: {cause}"), line, column }
+            }
+            None => InvalidBody {
+                reason: describe(&error, &|| field_at(body, &error, declared_fields::<T>())),
+                line: error.line(),
+                column: error.column(),
+            },
+        }
     })
 }
 
@@ -106,7 +114,7 @@ fn field_at(body: &[u8], error: &serde_json::Error, declared: &[&'static str]) -
 /// duplicate fields come from the type.
 fn describe(error: &serde_json::Error, locate: &dyn Fn() -> Option<&'static str>) -> String {
     if !error.is_data() {
-        return format!("malformed JSON: {}", syntax_advice(error));
+        return "malformed JSON".to_owned();
     }
     let text = error.to_string();
     for declared in ["missing field `", "duplicate field `"] {
@@ -137,25 +145,6 @@ fn in_json_terms(expected: &str) -> &str {
         _ if expected == "a map" || expected.starts_with("struct ") => "an object",
         _ => expected,
     }
-}
-
-/// Says how to correct a syntax error. The text is fixed, so it cannot contain input.
-#[must_use]
-pub fn syntax_advice(error: &serde_json::Error) -> &'static str {
-    const ADVICE: [(&str, &str); 10] = [
-        ("EOF", "complete the text, which ends early"),
-        ("trailing comma", "remove the comma before the closing bracket"),
-        ("trailing characters", "remove the extra text"),
-        ("key must be", "put the key in straight double quotes"),
-        ("expected `:`", "add a colon after the key"),
-        ("expected `,`", "add a comma or a closing bracket"),
-        ("expected ", "put text in straight double quotes"),
-        ("control character", "close the quotes, or write a line break as \\n and a tab as \\t"),
-        ("invalid escape", "double the backslash"),
-        ("recursion", "use fewer levels of nesting"),
-    ];
-    let text = zeroize::Zeroizing::new(error.to_string());
-    ADVICE.iter().find(|(start, _)| text.starts_with(start)).map_or("correct the value", |(_, advice)| advice)
 }
 
 fn without_position(text: &str) -> &str {
@@ -219,11 +208,11 @@ mod tests {
     fn syntax_errors_say_what_to_fix() {
         for (body, advice) in [
             (r#"{"value":"CANARY",}"#, "remove the comma"),
-            ("{'value':'CANARY'}", "put the key in straight double quotes at line 1 column 2"),
-            (r#"{"value":“CANARY”}"#, "put text in straight double quotes"),
-            (r#"{"value":"C:\CANARY"}"#, "double the backslash"),
+            ("{'value':'CANARY'}", "use double quotes at line 1 column 2"),
+            (r#"{"value":“CANARY”}"#, "curly quotes"),
+            (r#"{"value":"C:\CANARY"}"#, "for each backslash"),
             ("{\"value\":\"CANARY\n\"}", "line break"),
-            (r#"{"value":"CANARY""#, "ends early"),
+            (r#"{"value":"CANARY""#, "ends too early"),
         ] {
             let message = parse_error::<VerifyRequest>(body);
             assert!(message.contains(advice) && !message.contains("CANARY"), "{message}");

@@ -1,4 +1,4 @@
-//! Timestamps in RFC 3339 format, in UTC with milliseconds, and durations as commands take them.
+//! Timestamps in RFC 3339 format, in UTC with milliseconds.
 
 use hyperion_vault_core::time::Timestamp;
 
@@ -22,16 +22,6 @@ pub struct NotATime;
 pub fn parse_rfc3339(text: &str) -> Result<Timestamp, NotATime> {
     let at: jiff::Timestamp = text.parse().map_err(|_| NotATime)?;
     u64::try_from(at.as_millisecond()).map(Timestamp::from_unix_ms).map_err(|_| NotATime)
-}
-
-/// The unit suffixes of a duration in a command, and their lengths in seconds.
-pub const UNITS: [(char, u64); 5] = [('s', 1), ('m', 60), ('h', 3_600), ('d', 86_400), ('w', 604_800)];
-
-/// Formats a duration in the largest unit that divides it evenly.
-#[must_use]
-pub fn format_secs(secs: u64) -> String {
-    let unit = UNITS.iter().rev().find(|(_, unit)| secs > 0 && secs.is_multiple_of(*unit));
-    unit.map_or_else(|| format!("{secs}s"), |(unit, factor)| format!("{}{unit}", secs / factor))
 }
 
 #[cfg(test)]

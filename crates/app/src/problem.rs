@@ -5,7 +5,6 @@ mod source;
 mod text;
 
 use std::fmt;
-use std::time::Duration;
 
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_core::full_path::FullPath;
@@ -267,16 +266,4 @@ impl fmt::Display for Subject {
 /// Formats as `2026-01-02 03:04 UTC`.
 pub fn date(at: Timestamp) -> String {
     format!("{:.16} UTC", rfc3339(at).replace('T', " "))
-}
-
-/// Formats an estimate, such as `about 3 hours`.
-#[must_use]
-pub fn roughly(time: Duration) -> String {
-    match time.as_secs() / 60 {
-        ..2 => "less than 2 minutes".to_owned(),
-        minutes @ 2..120 => format!("about {minutes} minutes"),
-        minutes @ 120..2_880 => format!("about {} hours", minutes / 60),
-        minutes @ 2_880..525_600 => format!("about {} days", minutes / 1_440),
-        _ => "more than a year".to_owned(),
-    }
 }

@@ -105,7 +105,7 @@ fn time_of(line: &[u8]) -> Option<Timestamp> {
 /// # Errors
 /// Fails at a line that is too long, and if the file cannot be read.
 pub fn file_kind(file: impl Read) -> Result<FileKind, ExportFault> {
-    let mut lines = SavedLines::new(file)?;
+    let mut lines = SavedLines::new(file);
     let mut kind = FileKind::Log;
     while let Some(line) = lines.next()? {
         if line.starts_with(EXPORT_LINE_START.as_bytes()) {
@@ -123,7 +123,7 @@ pub fn file_kind(file: impl Read) -> Result<FileKind, ExportFault> {
 
 /// Checks that an export is unchanged, and that each node's records enclose its period without a gap.
 pub fn verify_export(file: impl Read) -> Result<VerifiedExport, ExportError> {
-    let lines = SavedLines::new(file).map_err(|error| ExportError { line: 0, fault: error.into() })?;
+    let lines = SavedLines::new(file);
     let mut verifier = Verifier { lines, checksum: Sha256::new() };
     verifier.export().map_err(|fault| ExportError { line: verifier.lines.number, fault })
 }

@@ -1,5 +1,7 @@
 //! IAM policy documents, and the session policies that a role's groups stand for.
 
+use hyperion_vault_core::syntax::JsonFault;
+use hyperion_vault_core::text_file::without_mark;
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{EngineError, Field, FieldKind, Input};
 use percent_encoding::percent_decode_str;
@@ -25,14 +27,11 @@ impl Input for PolicyDocument {
             _ => fields.text(field.name)?,
         };
         let Some(text) = text else { return Ok(None) };
-        let text = text.trim_start_matches('\u{feff}').trim();
+        let text = without_mark(&text).trim();
         if let (false, Err(error)) = (text.is_empty(), serde_json::from_str::<Map<String, Value>>(text)) {
-            return Err(EngineError::Invalid(format!(
-                "{} must be a JSON object, but is invalid at line {}, column {}",
-                field.name,
-                error.line(),
-                error.column()
-            )));
+            let fault = JsonFault::find(text.as_bytes(), &error);
+            let fault = fault.map(|fault| format!(", but is invalid at {fault}")).unwrap_or_default();
+            return Err(EngineError::Invalid(format!("{} must be a JSON object{fault}", field.name)));
         }
         Ok(Some(PolicyDocument(compact(text))))
     }

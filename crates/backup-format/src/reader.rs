@@ -5,6 +5,7 @@ use std::io::BufRead;
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::state::FEATURE_LEVEL;
 use hyperion_vault_core::state::content::ContentRecord;
+use hyperion_vault_core::text_file::{self, TextFileError};
 use sha2::{Digest, Sha256};
 
 use super::archive::Input;
@@ -15,9 +16,6 @@ use super::{BACKUP_FORMAT, FormatError, Header, LINE_BYTES_MAX, Trailer};
 /// Lengths of the trailer's `mac` and `sha256` fields: key, 64 hex digits and closing punctuation.
 const MAC_BYTES: usize = 8 + 64 + 1;
 const SHA256_BYTES: usize = 11 + 64 + 2;
-
-/// The byte order mark that Notepad and PowerShell prepend.
-const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
 pub struct BackupReader<R> {
     input: Input<R>,
@@ -72,13 +70,16 @@ impl<R: BufRead> BackupReader<R> {
     /// [`FormatError`].
     pub fn begin(input: R) -> Result<BackupReader<R>, FormatError> {
         let mut input = Input::detect(input)?;
-        let mut line = read_line(input.unpacked(), 1)?.ok_or(FormatError::Foreign)?;
-        if line.starts_with(UTF8_BOM) {
-            line.drain(..UTF8_BOM.len());
-        }
-        if matches!(line.as_slice(), [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [_, 0, ..]) {
-            return Err(FormatError::Utf16);
-        }
+        let saved = read_line(input.unpacked(), 1)?.ok_or(FormatError::Foreign)?;
+        // The checksum covers bytes, so nothing but a byte-order mark may differ from the decoded text.
+        let line = match text_file::decode(&saved) {
+            Ok(text) if saved.ends_with(text.as_bytes()) => text.as_bytes().to_vec(),
+            Err(TextFileError::NotUtf8 { .. }) => return Err(FormatError::Foreign),
+            Err(TextFileError::Nul { .. }) if !saved.iter().take(2).any(|byte| *byte == b'{') => {
+                return Err(FormatError::Foreign);
+            }
+            _ => return Err(FormatError::Utf16),
+        };
         let format: FormatLine = serde_json::from_slice(&line).map_err(|_| FormatError::Foreign)?;
         match format.hyperion_vault_backup {
             0 => return Err(FormatError::Foreign),

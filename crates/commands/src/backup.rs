@@ -13,7 +13,6 @@ use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_platform::private;
 use tempfile::NamedTempFile;
 
-use crate::backup_file;
 use crate::failure::with_hint;
 use crate::output::{bytes_bar, ignore_broken_pipe, report_error};
 use crate::remote::{Remote, block_on};
@@ -107,7 +106,7 @@ async fn write_all(download: &mut Download, file: &mut File) -> anyhow::Result<(
 }
 
 fn verify(file: &Path) -> anyhow::Result<Summary> {
-    let opened = backup_file::open(file).with_context(|| file.display().to_string())?;
+    let opened = File::open(file).with_context(|| file.display().to_string())?;
     let mut copies = BTreeMap::<_, u64>::new();
     let read = read_all(BufReader::new(opened), |_, record| {
         if let ContentRecord::Version(stored) = record

@@ -6,6 +6,7 @@ use std::fs;
 use std::io::Write;
 
 use anyhow::{Context, bail};
+use hyperion_vault_core::text_file;
 use hyperion_vault_platform::hardening::hide_process;
 use hyperion_vault_platform::terminal::Interruptions;
 use hyperion_vault_platform::{WipedFolder, dirs, private};
@@ -50,6 +51,8 @@ fn edit_in_memory(text: &str, file_name: &str) -> anyhow::Result<Zeroizing<Strin
         bail!("the editor failed ({status}); nothing was changed");
     }
     let bytes = Zeroizing::new(fs::read(&path).with_context(|| path.display().to_string())?);
-    let text = std::str::from_utf8(&bytes).context("the edited file is not valid UTF-8")?;
-    Ok(Zeroizing::new(text.to_owned()))
+    let edited = text_file::decode(&bytes).context("the edited file")?;
+    // A mark that the value was stored with is part of it.
+    let mark = if text.starts_with(text_file::MARK) { text_file::MARK } else { "" };
+    Ok(Zeroizing::new([mark, edited.as_str()].concat()))
 }

@@ -10,8 +10,6 @@ pub(crate) use hyperion_vault_platform::environment::{environment, variable};
 use zeroize::Zeroizing;
 
 pub const TOKEN_FILE_BYTES_MAX: u64 = 4_096;
-/// `$(cat FILE)` copies a file's byte-order mark into the variable.
-const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// Reads a text file of at most `bytes_max` bytes.
 ///
@@ -63,6 +61,6 @@ fn read_from(file: impl Read, path: &Path, bytes_max: u64) -> anyhow::Result<Zer
 /// Returns `None` if the variable is unset, empty or not UTF-8.
 pub fn env_text(name: &str) -> Option<Zeroizing<String>> {
     let text = Zeroizing::new(variable(name)?.into_string().ok()?);
-    let text = text.trim_start_matches(BYTE_ORDER_MARK);
+    let text = text_file::without_mark(&text);
     Some(Zeroizing::new(text.to_owned())).filter(|text| !text.is_empty())
 }

@@ -6,7 +6,6 @@
 pub mod admin;
 pub mod audit;
 pub mod backup;
-pub mod backup_file;
 mod bulk;
 mod change_waiter;
 pub mod cluster;

@@ -9,7 +9,6 @@ pub mod init;
 mod layers;
 pub mod manage;
 mod notify;
-mod older_servers;
 mod overview;
 mod personal;
 mod previews;
@@ -36,7 +35,6 @@ use toml::de::{DeTable, DeValue};
 
 use self::environment::{Environment, parse_project};
 pub(crate) use self::environment::{parse_environment, parse_selection};
-pub(crate) use self::older_servers::{explain, lacks_projects};
 use self::personal::Personal;
 pub(crate) use self::scope::{IN_PROJECT, Levels, Scope};
 pub(crate) use self::selection::{
@@ -446,7 +444,7 @@ fn leases(value: &DeValue<'_>) -> anyhow::Result<Vec<LeaseSource>> {
 
 fn cache_ages(value: &DeValue<'_>) -> anyhow::Result<Vec<(String, u64)>> {
     entries(value, "12h", |environment, age| {
-        let secs = parse_secs(age).map_err(anyhow::Error::msg)?;
+        let secs = parse_secs(age)?;
         ensure!((1..=CACHE_DAYS_MAX * 86_400).contains(&secs), "must be from 1s to {CACHE_DAYS_MAX}d");
         Ok((parse_environment(environment).map_err(anyhow::Error::msg)?, secs))
     })
@@ -497,7 +495,7 @@ mod tests {
             ("[leases]\nA = 'auth/token/zq'", "leases: A: the path must be MOUNT/creds/ROLE"),
             ("[leases]\nA = 'zq/../creds/a'", "leases: A: the path must be"),
             ("cache = 'zq'", "cache: must be a table"),
-            ("[cache]\ndev = 'zq'", "cache: dev: must be a duration"),
+            ("[cache]\ndev = 'zq'", "cache: dev: must be seconds or a duration"),
             ("[cache]\ndev = '31d'", "cache: dev: must be from 1s to 30d"),
             ("layers = ['a']\n[cache]\ndev = '1h'", "[cache] needs project"),
             (&many, "at most 256 items"),

@@ -9,16 +9,12 @@ use anyhow::{Context, bail};
 use clap::Args;
 use futures::TryStreamExt;
 use futures::future::LocalBoxFuture;
-use hyperion_vault_api::backup::{
-    AffectedKind, Difference, Names, RestoreEffects, RestorePlan, RestoredRotations,
-};
+use hyperion_vault_api::backup::{AffectedKind, Difference, Names, RestorePlan, RestoredRotations};
 use hyperion_vault_api::client::{BackupSource, Client, ClientError, RestoreOptions, Upload};
-use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use indicatif::ProgressBar;
 use tokio_util::io::ReaderStream;
 
-use crate::backup_file;
 use crate::confirm::confirm;
 use crate::failure::with_hint;
 use crate::output::{bytes_bar, ignore_broken_pipe, printable, report_error};
@@ -31,9 +27,6 @@ const NAMES_SHOWN: usize = 20;
 const LEAVERS: [&str; 2] = ["suspensions", "user deletions"];
 const NO_CHANGE: &str = "nothing would change, because the backup matches the current data; to undo damage, name an \
     earlier backup from `hyperion-vault restore --list`";
-const NO_SECRET_RESTORE: &str = "this server is too old to restore a single secret, so nothing was changed; upgrade it, or \
-    see with --prefix and --dry-run which other secrets a prefix would replace";
-
 const HOW_TO_UNDO: &str = "to undo this, roll back to a version in `secret history`, or undelete a secret in `secret list --deleted`";
 
 /// Replace the cluster's data with a backup.
@@ -107,8 +100,9 @@ pub fn run(args: &RestoreArgs) -> anyhow::Result<()> {
         let prefix = args.prefix.as_ref().filter(|_| at.root().is_empty() || !at.name().is_empty());
         let client = at.client().clone();
         let prefix = prefix.map(|_| at.name().to_owned());
-        let options = RestoreOptions { prefix, revive_tokens, unreadable, other_cluster };
-        let request = Request { source, secret: args.secret.as_ref().map(|_| at.name().to_owned()), options };
+        let secret = args.secret.as_ref().map(|_| at.name().to_owned());
+        let options = RestoreOptions { prefix, secret, revive_tokens, unreadable, other_cluster };
+        let request = Request { source, options };
         let is_partial = selected.is_some() || client.mount() != BUILT_IN_MOUNT;
         preview(args, &request, is_partial, &client).await?;
         if args.dry_run {
@@ -137,7 +131,7 @@ pub fn run(args: &RestoreArgs) -> anyhow::Result<()> {
 pub fn into_empty_vault<'a>(client: &'a Client, file: &'a Path) -> LocalBoxFuture<'a, anyhow::Result<()>> {
     Box::pin(async move {
         let source = Source::File(UploadedFile::open(file)?);
-        Request { source, secret: None, options: RestoreOptions::default() }.restore(client).await.map(drop)
+        Request { source, options: RestoreOptions::default() }.restore(client).await.map(drop)
     })
 }
 
@@ -174,8 +168,8 @@ async fn preview(
     Ok(())
 }
 
-fn changes_nothing(effects: &RestoreEffects) -> bool {
-    affected_kinds(effects).iter().all(|kind| {
+fn changes_nothing(effects: &RestorePlan) -> bool {
+    effects.kinds.iter().all(|kind| {
         let Difference { added, changed, removed } = &kind.difference;
         [added, changed, removed].iter().all(|names| names.count == 0)
     })
@@ -199,37 +193,23 @@ impl Source {
 /// What the preview and the restore send.
 struct Request {
     source: Source,
-    secret: Option<String>,
     options: RestoreOptions,
 }
 
 impl Request {
-    async fn effects(&self, client: &Client) -> anyhow::Result<RestoreEffects> {
-        let backup = self.source.backup();
-        self.finish(match &self.secret {
-            Some(name) => client.effects_of_secret_restore(name, backup, &self.options).await,
-            None => client.effects_of_restore_from(backup, &self.options).await,
-        })
+    async fn effects(&self, client: &Client) -> anyhow::Result<RestorePlan> {
+        self.finish(client.plan_restore(self.source.backup(), &self.options).await)
     }
 
     async fn restore(&self, client: &Client) -> anyhow::Result<Vec<String>> {
-        let backup = self.source.backup();
-        self.finish(match &self.secret {
-            Some(name) => client.restore_secret(name, backup, &self.options).await,
-            None => client.restore_from(backup, &self.options).await,
-        })
+        self.finish(client.restore(self.source.backup(), &self.options).await)
     }
 
     fn finish<T>(&self, result: Result<T, ClientError>) -> anyhow::Result<T> {
         if let Source::File(file) = &self.source {
             file.progress.finish_and_clear();
         }
-        match result {
-            Err(error) if self.secret.is_some() && error.code() == Some(ErrorCode::UnknownParameter) => {
-                bail!(NO_SECRET_RESTORE)
-            }
-            result => result.map_err(with_hint),
-        }
+        result.map_err(with_hint)
     }
 }
 
@@ -243,33 +223,14 @@ fn print_restored(source: &Source, secret: Option<&str>, key_ids: &[String]) -> 
     key_ids.iter().try_for_each(|key_id| writeln!(out, "the restored values require master key {key_id}"))
 }
 
-fn print_effects(effects: &RestoreEffects) -> io::Result<()> {
+fn print_effects(effects: &RestorePlan) -> io::Result<()> {
     let mut out = io::stdout().lock();
-    print_plan(&mut out, &effects.preview.plan)?;
-    for AffectedKind { kind, difference, consequence } in &affected_kinds(effects) {
+    print_plan(&mut out, effects)?;
+    for AffectedKind { kind, difference, consequence } in &effects.kinds {
         print_difference(&mut out, kind, difference)?;
         consequence.iter().try_for_each(|consequence| writeln!(out, "  WARNING: {consequence}"))?;
     }
-    effects.preview.rotations.as_ref().map_or(Ok(()), |rotations| print_rotations(&mut out, rotations))
-}
-
-/// An older server reports only some kinds, each in a field of its own.
-fn affected_kinds(effects: &RestoreEffects) -> Vec<AffectedKind> {
-    if !effects.kinds.is_empty() {
-        return effects.kinds.clone();
-    }
-    let plan = &effects.preview.plan;
-    let fields = [
-        ("secrets", Some(&plan.secrets)),
-        ("roles", Some(&plan.roles)),
-        ("tokens", Some(&plan.tokens)),
-        ("policies", effects.policies.as_ref()),
-        ("settings", effects.settings.as_ref()),
-    ];
-    let kinds = fields.into_iter().filter_map(|(kind, difference)| {
-        Some(AffectedKind { kind: kind.to_owned(), difference: difference?.clone(), consequence: None })
-    });
-    kinds.collect()
+    print_rotations(&mut out, &effects.rotations)
 }
 
 fn print_plan(out: &mut impl Write, plan: &RestorePlan) -> io::Result<()> {
@@ -325,7 +286,7 @@ struct UploadedFile {
 
 impl UploadedFile {
     fn open(path: &Path) -> anyhow::Result<UploadedFile> {
-        let file = backup_file::open(path).with_context(|| path.display().to_string())?;
+        let file = std::fs::File::open(path).with_context(|| path.display().to_string())?;
         let length = file.metadata().with_context(|| path.display().to_string())?.len();
         let progress = bytes_bar(Some(length));
         let path = path.to_owned();
@@ -339,7 +300,7 @@ impl UploadedFile {
 
 fn upload(path: PathBuf, progress: ProgressBar) -> Upload {
     progress.reset();
-    let opened = async move { backup_file::open(&path).map(tokio::fs::File::from_std) };
+    let opened = tokio::fs::File::open(path);
     let chunks = futures::stream::once(opened).map_ok(ReaderStream::new).try_flatten();
     Box::pin(chunks.inspect_ok(move |chunk| {
         progress.inc(chunk.len() as u64);

@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use hyperion_vault_core::syntax::JsonFault;
 use hyperion_vault_core::time::Seconds;
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -23,7 +24,7 @@ pub enum InvalidFields {
     #[error("failed to parse JSON input: the body must be a JSON object")]
     NotAnObject,
     #[error("failed to parse JSON input: {0}")]
-    Syntax(String),
+    Syntax(JsonFault),
     #[error("failed to parse JSON input: more than {FIELDS_MAX} fields")]
     TooMany,
     #[error("error converting input for field \"{field}\": {expected}")]
@@ -64,12 +65,7 @@ impl<'a> Fields<'a> {
             return Ok(Fields::new(Vec::new()));
         }
         let fields: Option<FieldList<'a>> = serde_json::from_slice(body).map_err(|error| {
-            // Only errors about data quote the input.
-            if error.is_data() {
-                InvalidFields::NotAnObject
-            } else {
-                InvalidFields::Syntax(error.to_string())
-            }
+            JsonFault::find(body, &error).map_or(InvalidFields::NotAnObject, InvalidFields::Syntax)
         })?;
         let fields = fields.map(|list| list.0).unwrap_or_default();
         if fields.len() > FIELDS_MAX { Err(InvalidFields::TooMany) } else { Ok(Fields::new(fields)) }
@@ -348,7 +344,10 @@ mod tests {
             assert_eq!(Fields::parse(body.as_bytes()).unwrap().iter().count(), 0, "{body}");
         }
         let error = Fields::parse(br#"{"a":"b",}"#).err().unwrap().to_string();
-        assert_eq!(error, "failed to parse JSON input: trailing comma at line 1 column 10");
+        assert!(
+            error.starts_with("failed to parse JSON input: line 1, column 10: a trailing comma"),
+            "{error}"
+        );
         for body in ["[]", "7", "\"a\""] {
             assert_eq!(Fields::parse(body.as_bytes()).err(), Some(InvalidFields::NotAnObject), "{body}");
         }

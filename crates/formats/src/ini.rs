@@ -35,6 +35,7 @@ pub(crate) fn read(text: &str) -> Result<Tree, ReadError> {
         }
         let (key, rest) =
             assignment(line.trim_ascii()).ok_or(ReadError::at(number, ReadErrorCause::NoIniAssignment))?;
+        crate::read::check_bare_key(key, number)?;
         let first = value(rest).map_err(|cause| ReadError::of(key, number, cause))?;
         let (text, warning) = continued(first, indent(line), &mut lines);
         let warning = warning.or_else(|| ambiguity(line, key, rest));

@@ -3,6 +3,7 @@
 
 use std::fmt::{self, Write};
 
+use hyperion_vault_core::syntax::JsonFault;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use zeroize::Zeroizing;
@@ -14,17 +15,20 @@ use crate::text::SecretBuffer;
 use crate::tree::{Mapping, Tree};
 
 pub(crate) fn read(text: &str) -> Result<Tree, ReadError> {
-    let document: &RawValue = parse(text, 1)?;
+    let document: &RawValue = parse(text, text)?;
     Reader { text, offset: 0, line: 1, values: 0 }.tree(document, 0)
 }
 
-/// Parses a fragment that starts on `line` of the document.
-fn parse<'a, T: Deserialize<'a>>(part: &'a str, line: usize) -> Result<T, ReadError> {
+/// Parses `part`, which is a slice of the document `text`.
+fn parse<'a, T: Deserialize<'a>>(text: &str, part: &'a str) -> Result<T, ReadError> {
     serde_json::from_str(part).map_err(|error| {
-        // Pass through only syntax errors. Data errors quote the input, which may be secret.
-        let message = if error.is_data() { "unexpected value".to_owned() } else { error.to_string() };
-        let message = message.rsplit_once(" at line ").map_or(message.as_str(), |(message, _)| message);
-        ReadError::at(line + error.line().saturating_sub(1), ReadErrorCause::Json(message.to_owned()))
+        let fault = JsonFault::find(part.as_bytes(), &error);
+        let fault = fault.unwrap_or(JsonFault { line: 1, column: 1, cause: "unexpected value" });
+        let before =
+            text.get(..part.as_ptr().addr().saturating_sub(text.as_ptr().addr())).unwrap_or_default();
+        let indent = before.chars().rev().take_while(|found| *found != '\n' && fault.line == 1).count();
+        let line = before.matches('\n').count() + fault.line;
+        ReadError::at_column(line, indent + fault.column, ReadErrorCause::Json(fault.cause))
     })
 }
 
@@ -48,14 +52,14 @@ impl<'a> Reader<'a> {
             return Err(ReadError::at(line, ReadErrorCause::TooDeep));
         }
         match source.as_bytes().first() {
-            Some(b'"') => parse(source, line).map(|text| Tree::Text(Zeroizing::new(text))),
+            Some(b'"') => parse(self.text, source).map(|text| Tree::Text(Zeroizing::new(text))),
             Some(b'[') => {
-                let items: Vec<&RawValue> = parse(source, line)?;
+                let items: Vec<&RawValue> = parse(self.text, source)?;
                 let items = items.into_iter().map(|item| self.tree(item, level + 1));
                 items.collect::<Result<_, _>>().map(Tree::List)
             }
             Some(b'{') => {
-                let RawObject(raw) = parse(source, line)?;
+                let RawObject(raw) = parse(self.text, source)?;
                 let mut mapping = Mapping::default();
                 for (key, value) in raw {
                     let line = self.line_number(value.get());

@@ -1,19 +1,19 @@
 //! Format detection and parsing of input files.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
-use hyperion_vault_core::text_file::{TextFileError, decode};
+use hyperion_vault_core::syntax::stray_character;
+use hyperion_vault_core::text_file::decode;
 use zeroize::Zeroizing;
 
 use crate::entries::Entries;
 use crate::env::Dialect;
 use crate::limits::FILE_BYTES_MAX;
 use crate::read_error::{ReadError, ReadErrorCause};
-use crate::text::{decode_latin_1, normalize_newlines};
+use crate::text::normalize_newlines;
 use crate::warning::Warning;
 use crate::{documents, env, ini, json, properties, toml_file, yaml};
-
-const UTF_8_BOM: &[u8] = b"\xef\xbb\xbf";
 
 /// An input file format. Kubernetes Secret manifests are detected within JSON and YAML, and their data is extracted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -148,26 +148,12 @@ pub fn read(bytes: &[u8], format: Option<InputFormat>) -> Result<Entries, ReadEr
     read_file(bytes, &ReadOptions { format, ..ReadOptions::default() }).map(|file| file.entries)
 }
 
-/// Parses a UTF-8 or UTF-16 file with any line endings. Like Java, falls back to Latin-1 for properties.
+/// Parses a UTF-8 or UTF-16 file with any line endings.
 ///
 /// Variables such as `$HOME` are never expanded, since they may be part of a password. They are reported in
 /// [`Entry::warnings`](crate::Entry::warnings).
 pub fn read_file(bytes: &[u8], options: &ReadOptions) -> Result<File, ReadError> {
-    let error = match text(bytes) {
-        Ok(text) => return parse(&text, options),
-        Err(error) => error,
-    };
-    let is_not_utf_8 = matches!(error.cause, ReadErrorCause::NotText(TextFileError::NotUtf8 { .. }));
-    if !is_not_utf_8 || bytes.starts_with(UTF_8_BOM) {
-        return Err(error);
-    }
-    let text = normalize_newlines(decode_latin_1(bytes));
-    if options.format.or_else(|| InputFormat::detect(&text)) != Some(InputFormat::Properties) {
-        return Err(error);
-    }
-    let mut file = parse(&text, options)?;
-    file.entries.warn_if(Warning::Latin1, |entry| !entry.text().is_ascii());
-    Ok(file)
+    parse(&text(bytes)?, options)
 }
 
 pub(crate) fn text(bytes: &[u8]) -> Result<Zeroizing<String>, ReadError> {
@@ -177,7 +163,30 @@ pub(crate) fn text(bytes: &[u8]) -> Result<Zeroizing<String>, ReadError> {
     Ok(normalize_newlines(decode(bytes)?))
 }
 
+/// A stray character at the start of a line is the likely cause of an error there, and must not become part of a key.
 pub(crate) fn parse(text: &str, options: &ReadOptions) -> Result<File, ReadError> {
+    let strays: BTreeMap<usize, &str> =
+        (1..).zip(text.lines()).filter_map(|(number, line)| Some((number, stray_start(line)?))).collect();
+    let stray_on =
+        |line: Option<usize>| Some(ReadError::at(line?, ReadErrorCause::Stray(strays.get(&line?)?)));
+    let file = parse_format(text, options).map_err(|error| stray_on(error.line).unwrap_or(error))?;
+    let in_key = file.entries.iter().find_map(|(key, entry)| stray_start(key).and(stray_on(entry.line())));
+    in_key.map_or(Ok(file), Err)
+}
+
+/// Refuses a key without quotes that starts with a stray character.
+pub(crate) fn check_bare_key(key: &str, line: usize) -> Result<(), ReadError> {
+    stray_start(key).map_or(Ok(()), |cause| Err(ReadError::at(line, ReadErrorCause::Stray(cause))))
+}
+
+fn stray_start(line: &str) -> Option<&'static str> {
+    let line = line.trim_start_matches([' ', '\t']);
+    let fence =
+        line.starts_with("```").then_some("the text is in a Markdown code block; remove the ``` lines");
+    fence.or_else(|| stray_character(line.chars().next()?))
+}
+
+fn parse_format(text: &str, options: &ReadOptions) -> Result<File, ReadError> {
     let format = options.format.or(options.dialect.map(|_| InputFormat::Env));
     let format = format.or_else(|| InputFormat::detect(text)).ok_or(ReadErrorCause::UnknownFormat)?;
     let single = |entries| options.check_documents(1).map(|()| File { entries, notes: Vec::new() });

@@ -19,6 +19,8 @@ const MIB: usize = 1024 * 1024;
 pub struct ReadError {
     /// Line number, starting at 1.
     pub line: Option<usize>,
+    /// In characters, starting at 1.
+    pub column: Option<usize>,
     pub key: Option<String>,
     pub cause: ReadErrorCause,
 }
@@ -48,8 +50,10 @@ pub enum ReadErrorCause {
     #[error("invalid Unicode escape sequence")]
     UnicodeEscape,
 
+    #[error("{0}")]
+    Stray(&'static str),
     #[error("invalid JSON: {0}")]
-    Json(String),
+    Json(&'static str),
     #[error("invalid YAML: {0}")]
     Yaml(String),
     #[error("invalid TOML: {0}")]
@@ -114,7 +118,11 @@ pub enum ReadErrorCause {
 
 impl ReadError {
     pub(crate) fn at(line: usize, cause: impl Into<ReadErrorCause>) -> ReadError {
-        ReadError { line: Some(line), key: None, cause: cause.into() }
+        ReadError { line: Some(line), ..cause.into().into() }
+    }
+
+    pub(crate) fn at_column(line: usize, column: usize, cause: ReadErrorCause) -> ReadError {
+        ReadError { column: Some(column), ..ReadError::at(line, cause) }
     }
 
     pub(crate) fn of(
@@ -125,13 +133,13 @@ impl ReadError {
         let cause = cause.into();
         // Omit an invalid key, because it may actually be a secret value.
         let key = (cause != ReadErrorCause::Entry(EntryError::Key)).then(|| key.to_owned());
-        ReadError { line: line.into(), key, cause }
+        ReadError { line: line.into(), column: None, key, cause }
     }
 }
 
 impl<T: Into<ReadErrorCause>> From<T> for ReadError {
     fn from(cause: T) -> ReadError {
-        ReadError { line: None, key: None, cause: cause.into() }
+        ReadError { line: None, column: None, key: None, cause: cause.into() }
     }
 }
 
@@ -139,8 +147,10 @@ impl std::error::Error for ReadError {}
 
 impl fmt::Display for ReadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(line) = self.line {
-            write!(f, "line {line}: ")?;
+        match (self.line, self.column) {
+            (Some(line), Some(column)) => write!(f, "line {line}, column {column}: ")?,
+            (Some(line), None) => write!(f, "line {line}: ")?,
+            (None, _) => {}
         }
         if let Some(key) = &self.key {
             write!(f, "{key}: ")?;

@@ -1,5 +1,6 @@
 //! Reads TOML. Dates, and the numbers that JSON lacks, become strings as they were written.
 
+use hyperion_vault_core::syntax::stray_character;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -19,11 +20,13 @@ pub(crate) fn read(text: &str) -> Result<Tree, ReadError> {
         return Err(ReadErrorCause::TooManyValues.into());
     }
     let source = Source { text, newlines: text.match_indices('\n').map(|(at, _)| at).collect() };
-    // Unlike the error's `Display`, its message does not quote the line.
-    let table = DeTable::parse(text).map_err(|error| ReadError {
-        line: error.span().map(|span| source.line(span.start)),
-        key: None,
-        cause: ReadErrorCause::Toml(error.message().to_owned()),
+    let table = DeTable::parse(text).map_err(|error| {
+        let at = text.floor_char_boundary(error.span().map_or(0, |span| span.start));
+        let (before, rest) = text.split_at_checked(at).unwrap_or_default();
+        let column = before.chars().rev().take_while(|found| *found != '\n').count() + 1;
+        // Unlike the error's `Display`, its message does not quote the line.
+        let cause = rest.chars().next().and_then(stray_character).unwrap_or(error.message());
+        ReadError::at_column(source.line(at), column, ReadErrorCause::Toml(cause.to_owned()))
     })?;
     source.table(table.get_ref(), 1)
 }

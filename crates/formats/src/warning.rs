@@ -19,7 +19,6 @@ pub enum Warning {
     UnusualWhitespace,
     Repeated,
     Nested,
-    Latin1,
     /// A value in Infisical's dotenv format, whose quotes are not escaped.
     AmbiguousEnd,
     IniQuotes,
@@ -59,7 +58,6 @@ impl Warning {
             Warning::UnusualWhitespace => "has unusual whitespace that programs trim differently",
             Warning::Repeated => "repeats an earlier key; the last value is used",
             Warning::Nested => "is nested, so programs receive it as one JSON value",
-            Warning::Latin1 => "was read as Latin-1, because the file is not UTF-8",
             Warning::IniQuotes => "is stored without its quotes, which Python's configparser keeps",
             Warning::IniComment => {
                 "is stored without its trailing comment, which Python's configparser keeps"

@@ -2,11 +2,14 @@
 //!
 //! The event parser does not expand aliases or merge keys (`<<`), so this module does, subject to a size limit.
 
+mod syntax;
+
 use std::collections::HashMap;
 
-use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, ScanError, StrInput, Tag};
+use granit_parser::{Event, Parser, ScalarStyle, StrInput, Tag};
 use zeroize::Zeroizing;
 
+use self::syntax::syntax_error;
 use crate::entries::Entries;
 use crate::json::push_quoted;
 use crate::limits::{ALIAS_BYTES_MAX, DOCUMENTS_MAX, NESTING_LEVELS_MAX, VALUES_MAX};
@@ -40,20 +43,6 @@ fn only_document(mut documents: Vec<(usize, Tree)>) -> Result<Tree, ReadError> {
         Some((line, _)) => Err(ReadError::at(*line, ReadErrorCause::SeveralDocuments)),
         None => Ok(documents.pop().map_or_else(Tree::null, |(_, tree)| tree)),
     }
-}
-
-fn syntax_error(error: &ScanError, text: &str) -> ReadError {
-    let mut lines = text.lines().zip(1..).take(error.marker().line());
-    if let Some((_, line)) = lines.find(|(line, _)| line.trim_start().starts_with("<%")) {
-        let message = "the file is an ERB template; import its output, as in `erb FILE`";
-        return ReadError::at(line, ReadErrorCause::Yaml(message.to_owned()));
-    }
-    let message = match error.kind() {
-        // The parser's message quotes the character, which may be part of a secret.
-        ErrorKind::UnexpectedCharacter { .. } => "unexpected character; quote the value".to_owned(),
-        kind => kind.to_string(),
-    };
-    ReadError::at(error.marker().line(), ReadErrorCause::Yaml(message))
 }
 
 struct Reader<'a> {
@@ -168,6 +157,9 @@ impl<'a> Reader<'a> {
             if matches!(event.scalar(), Some(("<<", ScalarStyle::Plain { .. }))) {
                 self.merge_into(&mut merged, level)?;
                 continue;
+            }
+            if let Some((key, ScalarStyle::Plain { .. })) = event.scalar() {
+                crate::read::check_bare_key(key, line)?;
             }
             let key = self.key(event, line, level)?;
             let after_key = self.rest;

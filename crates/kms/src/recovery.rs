@@ -36,7 +36,7 @@ pub enum RecipientsError {
 impl Recipients {
     /// Parses public keys separated by commas or whitespace, ignoring `#` comments. Returns `None` if there are none.
     pub fn parse(text: &str) -> Result<Option<Recipients>, RecipientsError> {
-        let lines = text.trim_start_matches('\u{feff}').lines();
+        let lines = hyperion_vault_core::text_file::without_mark(text).lines();
         let entries = lines
             .flat_map(|line| line.split('#').next().unwrap_or_default().split([',', ' ', '\t']))
             .filter(|entry| !entry.is_empty());

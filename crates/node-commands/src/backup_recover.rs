@@ -12,7 +12,6 @@ use hyperion_vault_app_operations::backup::{
 use hyperion_vault_backup_format::BackupName;
 use hyperion_vault_backup_format::bundle::{BUNDLE_BYTES_MAX, Bundle, BundleError};
 use hyperion_vault_commands::backup::{create_partial, persist, print_verified};
-use hyperion_vault_commands::backup_file;
 use hyperion_vault_commands::input::{display_name, read_bytes};
 use hyperion_vault_commands::output::{bytes_bar, ignore_broken_pipe, line, printable};
 use hyperion_vault_commands::remote::block_on;
@@ -183,7 +182,7 @@ pub(super) fn read_identity(file: &Path) -> anyhow::Result<Zeroizing<String>> {
 }
 
 fn open(file: &Path) -> anyhow::Result<File> {
-    backup_file::open(file).with_context(|| file.display().to_string())
+    File::open(file).with_context(|| file.display().to_string())
 }
 
 fn with_progress(opened: File) -> (impl BufRead, ProgressBar) {

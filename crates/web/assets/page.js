@@ -148,13 +148,9 @@
     const bytes = new Uint8Array(await file.arrayBuffer())
     const bom = bytes[0] << 8 | bytes[1]
     const encoding = bom === 0xfffe ? 'utf-16le' : bom === 0xfeff ? 'utf-16be' : 'utf-8'
-    try {
-      return new TextDecoder(encoding, { fatal: true }).decode(bytes)
-    } catch (error) {
-      // Java falls back to Latin-1 for properties. The decoder of that name is really Windows-1252.
-      if (encoding !== 'utf-8' || bom === 0xefbb || !/\.properties$/i.test(file.name)) throw error
-      return Array.from(bytes, (byte) => String.fromCharCode(byte)).join('')
-    }
+    const text = new TextDecoder(encoding, { fatal: true }).decode(bytes)
+    if (text.includes('\0')) throw new TypeError('not text')
+    return text
   }
   addEventListener('change', (event) => {
     const file = event.target.matches('[data-into]') && event.target.files[0]

@@ -83,7 +83,7 @@ fn parse_limit(text: &str, mounted: &MountedAuthMethod) -> Result<Seconds, AppEr
     let limit = duration::parse(text).map_err(|error| AppError::Invalid(format!("longest login {error}")))?;
     let max = MountLimits::from(mounted.mount()).effective_max_ttl();
     if limit == Seconds::ZERO || limit > max {
-        let max = duration::format_go(max);
+        let max = duration::format_secs(max.get());
         return Err(AppError::Invalid(format!(
             "longest login must be above 0, and at most the auth method's {max}"
         )));

@@ -1,7 +1,8 @@
 //! Warns of a disk of this node that has little free space, or is filling up.
 
-use hyperion_vault_app::problem::{Code, Findings, Problem, Subject, roughly};
+use hyperion_vault_app::problem::{Code, Findings, Problem, Subject};
 use hyperion_vault_audit::DiskUse;
+use hyperion_vault_core::duration::roughly;
 use hyperion_vault_core::time::Timestamp;
 use tokio::time::Instant;
 

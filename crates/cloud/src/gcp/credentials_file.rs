@@ -54,6 +54,9 @@ pub(super) fn check_endpoint(field: &str, url: &str) -> Result<(), String> {
 
 /// The parser's own message is omitted, because it may quote the file.
 fn from_json<T: DeserializeOwned>(text: &str, fault: &str) -> Result<T, String> {
-    serde_json::from_str(text)
-        .map_err(|error| format!("{fault} (line {}); use the file as Google created it", error.line()))
+    serde_json::from_str(text).map_err(|error| {
+        let syntax = hyperion_vault_core::syntax::JsonFault::find(text.as_bytes(), &error);
+        let place = syntax.map_or_else(|| format!("line {}", error.line()), |syntax| syntax.to_string());
+        format!("{fault} ({place}); use the file as Google created it")
+    })
 }

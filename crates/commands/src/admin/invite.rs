@@ -1,19 +1,17 @@
 //! `hyperion-vault user invite`: prints a one-time link at which a new user sets up their login.
 
 use clap::{ArgGroup, Args};
-use hyperion_vault_admin::{Admin, AdminError, Body, NewInvitation, Resource};
+use hyperion_vault_admin::{Admin, Body, Resource};
 use hyperion_vault_api::invitations::{InvitationRequest, IssuedInvitation};
 use hyperion_vault_api::owners::ProjectInvitationRequest;
-use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::server_ca::{CaFingerprint, invitation_notes};
 use zeroize::Zeroizing;
 
-use super::password::generate;
 use super::token_flags::NewGrants;
 use crate::duration::parse_secs;
-use crate::failure::with_hint;
+use crate::failure::with_upgrade_hint;
 use crate::output::{Format, printable, report_error, secret_line};
-use crate::project::{IN_PROJECT, Levels, Scope, explain};
+use crate::project::{IN_PROJECT, Levels, Scope};
 
 /// The longest lifetime of a share.
 const LIFETIME_SECS_MAX: u64 = 7 * 86_400;
@@ -53,7 +51,7 @@ pub(super) struct InviteUser {
 }
 
 fn parse_lifetime(text: &str) -> Result<u64, String> {
-    let secs = parse_secs(text)?;
+    let secs = parse_secs(text).map_err(|error| error.to_string())?;
     if (1..=LIFETIME_SECS_MAX).contains(&secs) { Ok(secs) } else { Err("must be from 1s to 7d".to_owned()) }
 }
 
@@ -61,7 +59,7 @@ pub(super) async fn run(admin: &Admin, path: &str, args: &InviteUser) -> anyhow:
     let user = Resource::user(path, &args.name)?;
     let issued = match &args.scope.project {
         Some(project) => invite_to_project(admin, path, project, args).await?,
-        None => invite(admin, path, &user, args).await?,
+        None => invite(admin, path, args).await?,
     };
     super::user::report_user(path, &user);
     let address = admin.link_address().trim().trim_end_matches('/');
@@ -100,15 +98,10 @@ async fn invite_to_project(
         access: args.levels.by_environment(&[])?,
         expires_in_secs: Some(args.expires_in),
     };
-    explain(admin.client(), admin.client().invite_to_project(project, &request).await).await
+    admin.client().invite_to_project(project, &request).await.map_err(with_upgrade_hint)
 }
 
-async fn invite(
-    admin: &Admin,
-    path: &str,
-    user: &Resource,
-    args: &InviteUser,
-) -> anyhow::Result<IssuedInvitation> {
+async fn invite(admin: &Admin, path: &str, args: &InviteUser) -> anyhow::Result<IssuedInvitation> {
     args.levels.expect_none()?;
     let grants = args.grants.change();
     let request = InvitationRequest {
@@ -122,43 +115,5 @@ async fn invite(
         expires_in_secs: Some(args.expires_in),
         mfa_method: args.mfa_method.clone(),
     };
-    match admin.client().invite(&request).await.map_err(with_hint)? {
-        Some(issued) => Ok(issued),
-        None => invite_on_older_server(admin, path, user, args).await,
-    }
-}
-
-async fn invite_on_older_server(
-    admin: &Admin,
-    path: &str,
-    user: &Resource,
-    args: &InviteUser,
-) -> anyhow::Result<IssuedInvitation> {
-    let checked = admin.check_new_user(user).await;
-    let is_repeated = matches!(checked, Err(AdminError::Exists { .. }));
-    match checked {
-        Ok(true) => admin.enable_userpass(path).await?,
-        Ok(false) | Err(AdminError::Exists { .. }) => {}
-        Err(error) => return Err(error.into()),
-    }
-    let invitation = NewInvitation {
-        method: path,
-        user,
-        grants: &args.grants.change(),
-        secret: &generate()?,
-        lifetime_secs: args.expires_in,
-        mfa_method: args.mfa_method.as_deref(),
-    };
-    let share = admin.invite(&invitation).await?;
-    let code = SecretText::new(Zeroizing::new(share.code));
-    if is_repeated {
-        let rights = admin.invitee_rights(path, user).await?;
-        report_error(&printable(&format!("replaced the earlier invitation of {user}, who has {rights}")));
-    }
-    Ok(IssuedInvitation {
-        name: user.name().to_owned(),
-        code,
-        expires_at: share.expires_at,
-        ca_fingerprint: None,
-    })
+    admin.client().invite(&request).await.map_err(with_upgrade_hint)
 }

@@ -13,7 +13,7 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Subcommand
 use hyperion_vault_api::access::{SetupReport, SetupRequest};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::server_ca::{FINGERPRINT_OPTION, FINGERPRINT_VARIABLE};
-use hyperion_vault_core::setup::{MAX_TTL, PULL_REQUESTS, Provider, Question, Style, TAG, WORKFLOW_RUN};
+use hyperion_vault_core::setup::{MAX_TTL, Provider, Question, Style};
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_trust::{names_private_ca, parse_certificates};
 use zeroize::Zeroizing;
@@ -168,14 +168,8 @@ fn add_login(flags: &Flags, remote: &Remote) -> anyhow::Result<SetupReport> {
     for question in flags.provider.questions() {
         answers.insert(question.key.to_owned(), answer(question, flags, remote)?);
     }
-    answers.retain(|key, answer| is_sent(key, answer.expose()));
     let request = SetupRequest { answers };
     block_on(async { client.set_up_login(flags.provider.name(), &request).await.map_err(with_hint) })
-}
-
-/// An older server refuses a question that it does not know, even without an answer.
-fn is_sent(key: &str, answer: &str) -> bool {
-    !answer.is_empty() || ![MAX_TTL.key, TAG.key, PULL_REQUESTS.key, WORKFLOW_RUN.key].contains(&key)
 }
 
 fn set_up_login(flags: &Flags, remote: &Remote) -> anyhow::Result<()> {
@@ -222,6 +216,7 @@ fn answer(question: &Question, flags: &Flags, remote: &Remote) -> anyhow::Result
     let default = if question.key == "vault_url" { Some(own_address.as_str()) } else { question.default };
     let text = |text: &str| SecretText::new(Zeroizing::new(text.to_owned()));
     let read_file = |path: &str| match question.style {
+        _ if question.key == MAX_TTL.key => Ok(text(&crate::duration::without_weeks(path))),
         Style::Word | Style::Line => Ok(text(path)),
         Style::Switch => match path.to_ascii_lowercase().as_str() {
             "y" | "yes" | "true" => Ok(text("true")),

@@ -6,18 +6,16 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 use clap::{Args, ValueEnum};
 use hyperion_vault_api::client::{Client, ClientError};
-use hyperion_vault_api::history::{Material, PutOptions};
+use hyperion_vault_api::history::Material;
 use hyperion_vault_api::rotation::{GeneratorInfo, TargetInfo};
-use hyperion_vault_api::secrets::{
-    CreateSecretRequest, Format as SecretFormat, Kind, SecretMetadata, UpdateSecretRequest,
-};
+use hyperion_vault_api::secrets::{Format as SecretFormat, Kind, SecretMetadata, UpdateSecretRequest};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::limits::VALUE_BYTES_MAX;
 use hyperion_vault_core::shell::ShellCommand;
 
 use super::fields::{FieldArgs, Outcome};
 use super::precondition::Precondition;
-use super::{input_mode, kind_name, metadata, print_change, print_changed};
+use super::{find_secret, input_mode, kind_name, print_change, print_changed};
 use crate::duration::parse_secs;
 use crate::failure::{use_flag_names, with_hint};
 use crate::http_status::{CONFLICT, INVALID};
@@ -129,6 +127,8 @@ pub(super) async fn put(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
         grace_period_secs: args.grace,
         target: args.target.as_deref().map(read_target).transpose()?.map(Some),
         generator: generator.map(Some),
+        is_applied: args.applied,
+        ..UpdateSecretRequest::default()
     };
     if args.grace > Some(0) && request.target.iter().flatten().any(|target| target.roles.is_none()) {
         report_error(SINGLE_ROLE_GRACE);
@@ -153,7 +153,8 @@ pub(super) async fn put(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
             Err(rejection) => return Err(with_hint(rejection)),
         },
     };
-    match (client.create_secret_without_value(&create_request(args, request)).await, rejection) {
+    request.kind = args.kind.map(Kind::from);
+    match (client.create_secret(&request.into_create(&args.name)).await, rejection) {
         (Ok(_), _) => {
             if is_supplied && args.rotate_every.is_some() && args.target.is_none() {
                 warn_of_replacement(&args.name);
@@ -194,10 +195,10 @@ async fn put_bytes(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
     if args.value_file.is_none() && bytes.is_empty() {
         bail!("standard input is empty, so nothing was changed; {EMPTY_INPUT_HINT}");
     }
-    let options = PutOptions::default();
-    let options = args.description.iter().fold(options, |options, text| options.description(text));
-    let material = Material::Bytes(bytes);
-    let rejection = match client.update_material(&args.name, Some(&material), &options).await {
+    let request =
+        UpdateSecretRequest { description: args.description.clone(), ..UpdateSecretRequest::default() };
+    let request = request.with_value(&Material::Bytes(bytes));
+    let rejection = match client.update_secret(&args.name, &request).await {
         Ok(changed) => return print_update(client, &args.format, &changed).await,
         Err(rejection)
             if matches!(rejection.status(), Some(403 | 404)) && args.precondition.allows_create() =>
@@ -206,7 +207,7 @@ async fn put_bytes(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
         }
         Err(rejection) => return Err(with_hint(rejection)),
     };
-    match client.create_material(&args.name, &material, &options).await {
+    match client.create_secret(&request.into_create(&args.name)).await {
         Ok(_) => print_change(client, &args.name, &args.format, &format!("created {}", args.name)).await,
         Err(error) if error.status() == Some(CONFLICT) => Err(with_hint(rejection)),
         Err(error) => Err(with_hint(error)),
@@ -219,19 +220,19 @@ async fn update(
     args: &PutArgs,
     request: &mut UpdateSecretRequest,
 ) -> Result<SecretMetadata, ClientError> {
-    let changed = client.update_secret(&args.name, request, args.applied).await;
+    let changed = client.update_secret(&args.name, request).await;
     match &changed {
         Err(rejection) if rejection.status() == Some(INVALID) && request.value.is_some() => {}
         _ => return changed,
     }
-    let is_userpass = metadata(client, &args.name)
+    let is_userpass = find_secret(client, &args.name)
         .await
         .is_ok_and(|secret| secret.is_some_and(|secret| secret.format == SecretFormat::UserPass));
     if !is_userpass {
         return changed;
     }
     request.password = request.value.take();
-    client.update_secret(&args.name, request, args.applied).await
+    client.update_secret(&args.name, request).await
 }
 
 async fn print_update(client: &Client, format: &Format, changed: &SecretMetadata) -> anyhow::Result<()> {
@@ -241,7 +242,7 @@ async fn print_update(client: &Client, format: &Format, changed: &SecretMetadata
 
 /// Returns whether the secret exists. Fails if its kind differs, so that no value is rotated by accident.
 async fn exists(client: &Client, name: &str, kind: Kind) -> anyhow::Result<bool> {
-    let Some(secret) = metadata(client, name).await? else { return Ok(false) };
+    let Some(secret) = find_secret(client, name).await? else { return Ok(false) };
     if secret.kind != kind {
         bail!(
             "{name} is {}; to change that, run `secret set` with --rotate-every or --no-rotation",
@@ -249,22 +250,6 @@ async fn exists(client: &Client, name: &str, kind: Kind) -> anyhow::Result<bool>
         );
     }
     Ok(true)
-}
-
-fn create_request(args: &PutArgs, request: UpdateSecretRequest) -> CreateSecretRequest {
-    let UpdateSecretRequest { value, username, password, description, target, generator, .. } = request;
-    CreateSecretRequest {
-        name: args.name.clone(),
-        kind: args.kind.map_or(Kind::Manual, Kind::from),
-        value,
-        username,
-        password,
-        description,
-        rotation_interval_secs: args.rotate_every,
-        grace_period_secs: args.grace,
-        target: target.flatten(),
-        generator: generator.flatten(),
-    }
 }
 
 fn read_value(args: &PutArgs) -> anyhow::Result<Option<SecretText>> {
@@ -281,7 +266,11 @@ fn read_value(args: &PutArgs) -> anyhow::Result<Option<SecretText>> {
 
 fn read_target(path: &Path) -> anyhow::Result<TargetInfo> {
     let text = read_text(path, TARGET_FILE_BYTES_MAX)?;
-    serde_json::from_str(&text).with_context(|| format!("{}: invalid rotation target", path.display()))
+    let target = serde_json::from_str(&text).map_err(|error| {
+        hyperion_vault_core::syntax::JsonFault::find(text.as_bytes(), &error)
+            .map_or_else(|| error.into(), anyhow::Error::new)
+    });
+    target.with_context(|| format!("{}: invalid rotation target", path.display()))
 }
 
 fn parse_generator(text: &str) -> Result<GeneratorInfo, String> {
@@ -303,7 +292,7 @@ async fn resolve_generator(client: &Client, args: &PutArgs) -> anyhow::Result<Op
         }
         return Ok(Some(generator));
     }
-    match metadata(client, &args.name).await?.and_then(|secret| secret.generator) {
+    match find_secret(client, &args.name).await?.and_then(|secret| secret.generator) {
         Some(current) => inherit_requirements(&current, generator).map(Some),
         None => Ok(Some(generator)),
     }

@@ -94,6 +94,8 @@ pub enum PolicyFault {
     Expected(&'static str),
     #[error("unexpected character")]
     Character,
+    #[error("{0}")]
+    StrayCharacter(&'static str),
     #[error("unterminated string")]
     UnterminatedString,
     #[error("unterminated comment: missing `*/`")]
@@ -123,7 +125,6 @@ pub struct Policy {
     text: Arc<str>,
     rules: Arc<[(PathSource, Granted)]>,
     ignored: Vec<PolicyError>,
-    mentions_wrapping: bool,
 }
 
 impl Policy {
@@ -148,8 +149,8 @@ impl Policy {
         Ok(Policy::new(&text, parser::parse(&text)?))
     }
 
-    fn new(text: &str, Parsed { rules, ignored, mentions_wrapping }: Parsed) -> Policy {
-        Policy { text: text.into(), rules: rules.into(), ignored, mentions_wrapping }
+    fn new(text: &str, Parsed { rules, ignored }: Parsed) -> Policy {
+        Policy { text: text.into(), rules: rules.into(), ignored }
     }
 
     /// Returns the `default` policy that applies until it is overwritten.
@@ -260,31 +261,6 @@ impl Policy {
         self.rules
             .iter()
             .any(|(path, granted)| matches!(path, PathSource::Template(_)) && granted.capabilities.denies())
-    }
-
-    /// Whether the text has the words of event subscriptions, which builds below feature level 14 reject.
-    #[must_use]
-    pub fn mentions_events(&self) -> bool {
-        ["\"subscribe\"", "subscribe_event_types"].iter().any(|word| self.text.contains(word))
-    }
-
-    /// Whether a rule has the `scan` capability, which builds below feature level 15 reject.
-    #[must_use]
-    pub fn mentions_scan(&self) -> bool {
-        self.rules.iter().any(|(_, granted)| granted.capabilities.has(Capability::Scan))
-    }
-
-    /// Whether builds below level [`WRAPPING_LIMITS_SINCE`](super::WRAPPING_LIMITS_SINCE) would reject the policy.
-    #[must_use]
-    pub fn mentions_wrapping(&self) -> bool {
-        self.mentions_wrapping
-    }
-
-    /// Whether builds below level [`IDENTITY_SINCE`](crate::state::IDENTITY_SINCE) would reject the policy.
-    #[must_use]
-    pub fn needs_identity_level(&self) -> bool {
-        self.placeholders().next().is_some()
-            || self.rules.iter().any(|(_, granted)| granted.constraints.is_some())
     }
 
     pub(super) fn rules(&self) -> &[(PathSource, Granted)] {

@@ -22,8 +22,8 @@ pub(super) struct Lexer<'a> {
 
 impl<'a> Lexer<'a> {
     pub(super) fn new(text: &'a str) -> Lexer<'a> {
-        // Some editors write a byte-order mark.
-        Lexer { rest: text.strip_prefix('\u{feff}').unwrap_or(text), line: 1 }
+        // Vault's clients send a file's byte-order mark, and the policy is stored with it.
+        Lexer { rest: crate::text_file::without_mark(text), line: 1 }
     }
 
     /// Returns the next token with its line number.
@@ -63,7 +63,10 @@ impl<'a> Lexer<'a> {
     fn word(&mut self) -> Result<String, PolicyError> {
         let is_outside = |char: char| !(char.is_ascii_alphanumeric() || matches!(char, '_' | '-' | '.'));
         match self.rest.find(is_outside).unwrap_or(self.rest.len()) {
-            0 => Err(self.fault(PolicyFault::Character)),
+            0 => {
+                let stray = self.rest.chars().next().and_then(crate::syntax::stray_character);
+                Err(self.fault(stray.map_or(PolicyFault::Character, PolicyFault::StrayCharacter)))
+            }
             length => Ok(self.take(length).to_owned()),
         }
     }

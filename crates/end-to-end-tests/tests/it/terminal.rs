@@ -288,7 +288,7 @@ async fn login_saves_and_removes_token() {
 async fn exit_codes_identify_failure() {
     let mut vault = Vault::start(&[]);
     expect_code(&run(&vault, &["secret", "get", "no/such"]), 3, "no such secret");
-    expect_code(&run(&vault, &["secret", "put", "a", "--grace", "soon"]), 2, "must be a duration");
+    expect_code(&run(&vault, &["secret", "put", "a", "--grace", "soon"]), 2, "must be seconds or a duration");
     expect_code(&run(&vault, &["role", "create", "r", "--allow", "read"]), 2, "an action and a path");
     let mut unauthenticated = command(&vault, &["role", "list"]);
     expect_code(&unauthenticated.env("VAULT_TOKEN", "hvt_wrong").output().unwrap(), 4, "set VAULT_TOKEN");

@@ -25,7 +25,7 @@ pub(super) fn read(text: &str) -> Result<Import, ReadError> {
         let mut entries = Entries::default();
         for row in rows(text, &CSV_COLUMNS)? {
             let row = row?;
-            let no_value = || ReadError { line: row.line(), key: None, cause: ReadErrorCause::Csv };
+            let no_value = || ReadError { line: row.line(), ..ReadErrorCause::Csv.into() };
             let key = row.get("Key");
             let value = row.find("Value").ok_or_else(no_value)?;
             let inserted = entries.insert(key, Zeroizing::new(value.to_owned()));

@@ -34,10 +34,10 @@ impl Row {
     /// An unquoted separator or line break would cut a password short and shift the following cells.
     pub(super) fn aligned(self, required: &[&str]) -> Result<Row, ReadError> {
         if required.iter().any(|column| self.find(column).is_none()) {
-            return Err(ReadError { line: self.line(), key: None, cause: ReadErrorCause::MissingCells });
+            return Err(ReadError { line: self.line(), ..ReadErrorCause::MissingCells.into() });
         }
         if self.cells.len() > self.header.len() {
-            return Err(ReadError { line: self.line(), key: None, cause: ReadErrorCause::SurplusCells });
+            return Err(ReadError { line: self.line(), ..ReadErrorCause::SurplusCells.into() });
         }
         Ok(self)
     }
@@ -66,7 +66,7 @@ pub(super) fn rows<'a>(
         }
         let row = Row { header: Rc::clone(&header), cells: cells.map_err(|error| unreadable(&error))? };
         if is_last && ends_inside_quotes(text, &row.cells, separator) {
-            return Err(ReadError { line: row.line(), key: None, cause: ReadErrorCause::Unclosed('"') });
+            return Err(ReadError { line: row.line(), ..ReadErrorCause::Unclosed('"').into() });
         }
         Ok(row)
     });
@@ -117,5 +117,5 @@ fn find_header<'a>(text: &'a str, columns: &[&str]) -> Result<(StringRecord, u8,
 
 fn unreadable(error: &csv::Error) -> ReadError {
     let line = error.position().and_then(|position| usize::try_from(position.line()).ok());
-    ReadError { line, key: None, cause: ReadErrorCause::Csv }
+    ReadError { line, ..ReadErrorCause::Csv.into() }
 }

@@ -108,16 +108,6 @@ fn aliases_cannot_exceed_nesting_limit() {
 }
 
 #[test]
-fn only_properties_fall_back_to_latin_1() {
-    for format in [None, Some(InputFormat::Properties)] {
-        let read = read(b"# Schl\xfcssel\ndb.a=Gr\xfc\xdfe\ndb.b=x\n", format).unwrap();
-        assert_eq!(texts(&read), [("db.a", "Grüße"), ("db.b", "x")]);
-        assert_eq!(read.get("db.a").unwrap().warnings(), [Warning::Latin1]);
-    }
-    assert!(read(b"a: \xfc\n", None).is_err() && read(b"\xef\xbb\xbfa.b=\xfc\n", None).is_err());
-}
-
-#[test]
 fn finds_the_secret_among_manifests() {
     let secret = "{apiVersion: v1, kind: Secret, data: {A: YQ==, B: YQ==}, stringData: {B: b}}";
     let service = "{apiVersion: v1, kind: Service}";

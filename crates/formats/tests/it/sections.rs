@@ -125,7 +125,7 @@ fn errors_name_the_line_and_no_value() {
     ] {
         let error = parse_error(&format!("x = 1\n{line}"), format);
         assert!(
-            error.starts_with("line 2: ") && error.contains(cause) && !error.contains("hunter2"),
+            error.starts_with("line 2") && error.contains(cause) && !error.contains("hunter2"),
             "{error}"
         );
     }

@@ -260,7 +260,7 @@ fn reads_pem_files_with_bom_and_crlf() {
     }
     let without_bom = TlsFiles { certificate: dir.path().join("unmarked.pem"), ..files };
     let error = ReloadableTls::open(without_bom).unwrap_err().to_string();
-    assert!(error.contains("unmarked.pem is UTF-16 without a byte-order mark"), "{error}");
+    assert!(error.contains("unmarked.pem has a NUL character on line 1"), "{error}");
 }
 
 /// Returns the certificate that the server presents to a new connection.

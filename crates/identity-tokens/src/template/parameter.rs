@@ -74,7 +74,7 @@ fn parse_offset(text: &str) -> Option<i64> {
     }
     let (direction, length) =
         text.strip_prefix('.')?.split_once('.').filter(|(_, length)| !length.is_empty())?;
-    let seconds = i64::try_from(duration::parse(length).ok()?.get()).ok()?;
+    let seconds = i64::try_from(duration::parse_stored(length).ok()?.get()).ok()?;
     match direction {
         "plus" => Some(seconds),
         "minus" => Some(-seconds),

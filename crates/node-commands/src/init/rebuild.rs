@@ -101,7 +101,9 @@ fn add_note(backup: &str, details: &str, draft: &mut Draft) -> anyhow::Result<()
     let created = created
         .and_then(|time| parse_rfc3339(time).ok())
         .context("`backup recover` did not date the backup")?;
-    let interval_secs = draft.get(table::BACKUP_INTERVAL_SECS.name).map_or(Ok(DAY_SECS), str::parse);
+    let interval_secs = draft
+        .get(table::BACKUP_INTERVAL_SECS.name)
+        .map_or(Some(DAY_SECS), |text| table::BACKUP_INTERVAL_SECS.parse_number(text));
     let now = SystemClock.now();
     let warning = age_warning(created, now, interval_secs.context(table::BACKUP_INTERVAL_SECS.name)?);
     let mut lines = vec![format!("Restore {backup}, which the kit opens:")];
@@ -142,11 +144,7 @@ fn age_warning(created: Timestamp, now: Timestamp, interval_secs: u64) -> Option
 }
 
 fn span(secs: u64) -> String {
-    let units = [(DAY_SECS, "days"), (HOUR_SECS, "hours"), (60, "minutes")];
-    match units.into_iter().find(|(unit, _)| secs >= 2 * unit) {
-        Some((unit, name)) => format!("{} {name}", secs / unit),
-        None => "less than 2 minutes".to_owned(),
-    }
+    hyperion_vault_core::duration::roughly(std::time::Duration::from_secs(secs))
 }
 
 pub(super) async fn restore(client: &Client, layout: &Layout, draft: &Draft) -> anyhow::Result<()> {

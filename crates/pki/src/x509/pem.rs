@@ -43,7 +43,7 @@ pub(crate) fn decode_request(field: &str, text: &str) -> Result<Zeroizing<Vec<u8
         |block| if has_usual_label { block.label.ends_with(CSR) } else { !block.label.contains("KEY") },
     );
     let body = match blocks.as_slice() {
-        [] if is_bare => text.trim_start_matches('\u{feff}'),
+        [] if is_bare => hyperion_vault_core::text_file::without_mark(text),
         [block] => block.body,
         _ => return Err(EngineError::Invalid(format!("{field} must contain exactly one {CSR} block"))),
     };

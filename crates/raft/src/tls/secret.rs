@@ -17,7 +17,7 @@ const TEXT_LABEL: &[u8] = b"hyperion-vault cluster secret: text, v1";
 const CA_LABEL: &[u8] = b"hyperion-vault cluster secret: authority, Ed25519, v1";
 
 /// Editors and shells may add a byte-order mark or a trailing newline.
-const BOM: &str = "\u{feff}";
+const BOM: &str = hyperion_vault_core::text_file::MARK;
 const LINE_ENDINGS: [&str; 3] = ["", "\n", "\r\n"];
 
 /// A secret that the members of one cluster share. Its holder can act as any member. Boxed, so

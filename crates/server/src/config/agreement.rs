@@ -97,7 +97,7 @@ pub(super) fn normalized(setting: &Setting, text: &str) -> String {
         (Values::Words(_), "0") => "false".to_owned(),
         (Values::Words(_) | Values::Text(_), _) => text.trim_end_matches('/').to_owned(),
         (Values::Number { .. }, _) => {
-            text.parse::<u64>().map(|number| number.to_string()).unwrap_or_default()
+            setting.parse_number(text).map(|number| number.to_string()).unwrap_or_default()
         }
         (Values::List(_), _) => {
             let items: BTreeSet<_> = text.split(',').map(str::trim).filter(|item| !item.is_empty()).collect();

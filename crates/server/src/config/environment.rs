@@ -25,7 +25,6 @@ pub const SECRET_FILE_BYTES_MAX: usize = 65_536;
 /// Unknown variables with this prefix cause a warning.
 const PREFIX: &str = "VAULT_";
 const FILE_SUFFIX: &str = "_FILE";
-const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// Lets tests make a debug build act as an older release. Release builds ignore it.
 const FEATURE_LEVEL_OVERRIDE: &str = "HYPERION_VAULT_PRETEND_FEATURE_LEVEL";
@@ -223,9 +222,11 @@ impl Environment {
     pub(super) fn number(&mut self, setting: &Setting) -> u64 {
         let (min, max) = setting.values.bounds();
         let number = self.parse(setting, |text| {
-            let digits = text.bytes().all(|byte| byte.is_ascii_digit());
-            let number = text.parse().ok().filter(|number| digits && (min..=max).contains(number));
-            number.ok_or_else(|| format!("{} is not a whole number from {min} to {max}", quote(text)))
+            let number = setting.parse_number(text).filter(|number| (min..=max).contains(number));
+            let duration =
+                if setting.is_duration() { ", or a duration such as 90s or 1h30m in that range" } else { "" };
+            number
+                .ok_or_else(|| format!("{} is not a whole number from {min} to {max}{duration}", quote(text)))
         });
         number.unwrap_or(min)
     }
@@ -260,7 +261,7 @@ impl Environment {
     /// Returns a secret without its byte-order mark. Errors never include the value.
     pub(super) fn secret(&mut self, setting: &Setting) -> Option<SecretText> {
         let secret = self.raw_secret(setting)?;
-        let stripped = secret.expose().strip_prefix(BYTE_ORDER_MARK).map(str::to_owned);
+        let stripped = secret.expose().strip_prefix(text_file::MARK).map(str::to_owned);
         match stripped {
             Some(stripped) if stripped.is_empty() => {
                 self.reject(setting, "is empty; give it a value or unset it");
@@ -312,7 +313,8 @@ fn nearest(name: &str) -> &'static str {
     names.min_by_key(|known| strsim::damerau_levenshtein(known, name)).unwrap_or_default()
 }
 
-/// Converts the contents of a secret file to UTF-8. UTF-8 input is returned unchanged.
+/// Converts the contents of a secret file to UTF-8. UTF-8 keeps its byte-order mark, from which existing clusters
+/// have derived their certificates.
 fn as_utf8(bytes: Zeroizing<Vec<u8>>) -> Result<Zeroizing<Vec<u8>>, TextFileError> {
     let text = text_file::decode(&bytes)?;
     let is_utf8 = std::str::from_utf8(&bytes).is_ok();

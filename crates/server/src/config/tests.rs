@@ -165,7 +165,13 @@ fn enforces_numeric_bounds() {
         assert!(!rejected(min.to_string()) && !rejected(max.to_string()), "{}", setting.name);
         assert!(rejected((u128::from(max) + 1).to_string()), "{}", setting.name);
         assert!(min == 0 || rejected((min - 1).to_string()), "{}", setting.name);
-        for text in ["", " 1", "+1", "-1", "1.0", "0x10"] {
+        assert_eq!(
+            rejected(format!("{}m{}s", max / 60, max % 60)),
+            !setting.is_duration(),
+            "{}",
+            setting.name
+        );
+        for text in ["", "500ms", " 1", "+1", "-1", "1.0", "0x10"] {
             assert!(rejected(text.to_owned()), "{} = {text:?}", setting.name);
         }
     }
@@ -363,8 +369,8 @@ fn decodes_secret_file_with_bom() {
     let without_bom = with_bom("0123456789abcdef")[1][2..].to_vec();
     let file = |_: &Path| Ok(Zeroizing::new(without_bom.clone()));
     let rejected = Settings::from_env(env(&vars[..1]).into_iter(), file).err().unwrap();
-    let expected =
-        "VAULT_BOOTSTRAP_TOKEN_FILE: \"token\" is UTF-16 without a byte-order mark: save it as UTF-8";
+    let expected = "VAULT_BOOTSTRAP_TOKEN_FILE: \"token\" has a NUL character on line 1, so it may be binary, or UTF-16 without a \
+         byte-order mark: save it as UTF-8";
     assert_eq!(rejected[0].to_string(), expected);
 }
 

@@ -66,7 +66,7 @@ impl Files {
             Ok(Some(record)) => {
                 let file = self.settings_file.as_deref().and_then(|path| read_file(path).ok()).unwrap_or_default();
                 let mut own = self.settings.summary(read_file);
-                record.omit_inherited(&mut own, &String::from_utf8_lossy(&file));
+                record.omit_inherited(&mut own, &hyperion_vault_core::text_file::decode(&file).unwrap_or_default());
                 Found::Kit(record, own)
             }
             Ok(None) if self.settings.expects_kit => Found::Unknown(

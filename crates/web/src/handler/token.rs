@@ -97,7 +97,10 @@ async fn issue_token(
     let permissions =
         Permissions::parse(&chosen(form, "role"), &chosen(form, "policy")).map_err(AppError::from)?;
     let from: Vec<String> = addresses(form.text("from")).map(str::to_owned).collect();
-    let lifetime = Some(form.seconds("life")).filter(|lifetime| *lifetime > Seconds::ZERO);
+    // Zero means no expiry, so an invalid lifetime must not become zero.
+    let lifetime = hyperion_vault_core::duration::parse_typed(form.button("life").unwrap_or("0"))
+        .map_err(|error| AppError::Invalid(format!("the lifetime {error}")))?;
+    let lifetime = Some(lifetime).filter(|lifetime| *lifetime > Seconds::ZERO);
     let new =
         NewToken::parse(name.clone(), permissions, lifetime, Some(from).filter(|from| !from.is_empty()))?;
     let token = ui.tokens.issue(permit, new, &mut call.audit).await?;

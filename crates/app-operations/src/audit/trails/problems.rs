@@ -7,8 +7,9 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject, roughly};
+use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject};
 use hyperion_vault_audit::{ArchiveState, AuditLog, DiskUse, Reach};
+use hyperion_vault_core::duration::roughly;
 use hyperion_vault_core::time::Timestamp;
 
 use super::with_discard_advice;

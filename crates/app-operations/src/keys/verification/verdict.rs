@@ -13,9 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hyperion_vault_app::keys::stored::RESCUE_ADVICE;
-use hyperion_vault_app::problem::roughly;
-use hyperion_vault_core::state::table::compaction::{self, COMPACTION_SINCE, Compaction};
-use hyperion_vault_core::state::table::{meta, restore, rewrap};
+use hyperion_vault_core::duration::roughly;
+use hyperion_vault_core::state::table::compaction::{self, Compaction};
+use hyperion_vault_core::state::table::{restore, rewrap};
 use hyperion_vault_core::state::{Rows, StateFault};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::wrap::KeyVersion;
@@ -96,7 +96,6 @@ pub enum Retirement {
 #[derive(Default)]
 pub(super) struct ClusterFacts {
     compaction: Compaction,
-    lacks_compaction: bool,
     is_staging: bool,
     is_rewrapping: bool,
 }
@@ -105,7 +104,6 @@ impl ClusterFacts {
     pub(super) fn read(rows: &dyn Rows) -> Result<ClusterFacts, StateFault> {
         Ok(ClusterFacts {
             compaction: compaction::get(rows)?,
-            lacks_compaction: meta::feature_level(rows)? < COMPACTION_SINCE,
             is_staging: restore::get(rows)?.staging.is_some(),
             is_rewrapping: rewrap::get(rows)?.is_some_and(|state| state.pass.is_some()),
         })
@@ -200,11 +198,8 @@ fn rotation_blocker<'a>(keys: &[KeyVerdict], nodes: impl Iterator<Item = &'a Fin
 }
 
 fn cluster_blockers(facts: &ClusterFacts) -> Vec<String> {
-    let blockers = [
-        (facts.lacks_compaction, "the logs cannot be compacted until all members run this version"),
-        (facts.is_staging, "a restore is being staged"),
-        (facts.is_rewrapping, "a rewrap pass is running"),
-    ];
+    let blockers =
+        [(facts.is_staging, "a restore is being staged"), (facts.is_rewrapping, "a rewrap pass is running")];
     blockers.into_iter().filter(|(applies, _)| *applies).map(|(_, blocker)| blocker.to_owned()).collect()
 }
 

@@ -5,7 +5,7 @@ use hyperion_vault_core::auth::{
 };
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::time::{Seconds, Timestamp};
-use hyperion_vault_engine::duration;
+use hyperion_vault_engine::duration::format_secs;
 
 use super::issue::login_limits;
 use super::{Logins, MountedAuthMethod};
@@ -70,7 +70,8 @@ impl LoginLifetime {
             (!needs_explicit || is_shorter(max_ttl)).then_some("token_max_ttl"),
             (needs_explicit || is_shorter(explicit_max_ttl)).then_some("token_explicit_max_ttl"),
         ];
-        let assignments = fields.into_iter().flatten().map(|field| format!("{field}={}", brief(limit)));
+        let assignments =
+            fields.into_iter().flatten().map(|field| format!("{field}={}", format_secs(limit.get())));
         ShellCommand::new("write").arg(&self.route).args(assignments)
     }
 
@@ -116,13 +117,8 @@ pub(super) fn increment_max(token: &TokenSettings, mount: &AuthMount) -> Option<
 }
 
 fn describe(time: Option<Seconds>) -> String {
-    time.map_or_else(|| "as long as it is renewed".to_owned(), |time| format!("up to {}", brief(time)))
-}
-
-fn brief(time: Seconds) -> String {
-    match time.get() {
-        seconds if seconds > 86_400 && seconds % 86_400 == 0 => format!("{}d", seconds / 86_400),
-        seconds if seconds % 3_600 == 0 => format!("{}h", seconds / 3_600),
-        _ => duration::format_go(time),
-    }
+    time.map_or_else(
+        || "as long as it is renewed".to_owned(),
+        |time| format!("up to {}", format_secs(time.get())),
+    )
 }

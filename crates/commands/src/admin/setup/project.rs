@@ -8,9 +8,9 @@ use hyperion_vault_api::owners::ProjectLoginRequest;
 use hyperion_vault_core::project_preview::{PREVIEWS_LEVEL, slug};
 use hyperion_vault_core::setup::{BRANCH, LOGIN_ROLE, PREVIEW_TTL, PULL_REQUESTS, Provider, TAG};
 
-use super::{Flags, answer, flag, is_sent};
-use crate::failure::UsageError;
-use crate::project::{IN_PROJECT, Levels, Scope, explain, parse_environment};
+use super::{Flags, answer, flag};
+use crate::failure::{UsageError, with_upgrade_hint};
+use crate::project::{IN_PROJECT, Levels, Scope, parse_environment};
 use crate::remote::{Remote, block_on};
 
 /// The longest name of a login that the server accepts.
@@ -53,7 +53,9 @@ pub(super) fn add_login(
         None => levels.single()?,
     };
     let client = remote.client()?;
-    let mut answers = BTreeMap::from_iter(preview_ttl.clone().map(|ttl| (PREVIEW_TTL.key.to_owned(), ttl)));
+    let mut answers = BTreeMap::from_iter(
+        preview_ttl.as_ref().map(|ttl| (PREVIEW_TTL.key.to_owned(), crate::duration::without_weeks(ttl))),
+    );
     for question in flags.provider.questions() {
         if previews.is_some() && [BRANCH.key, TAG.key, PULL_REQUESTS.key].contains(&question.key) {
             continue;
@@ -66,11 +68,10 @@ pub(super) fn add_login(
             return Err(UsageError(format!("--{} cannot be used with --in: {reason}", flag(question))).into());
         }
     }
-    answers.retain(|key, answer| is_sent(key, answer));
     let provider = flags.provider.name().to_owned();
     let mut request = ProjectLoginRequest { name: String::new(), environment, level, provider, answers };
     request.name = flags.given.get(LOGIN_ROLE.key).cloned().unwrap_or_else(|| default_name(&request));
-    block_on(async { explain(&client, client.add_project_login(project, &request).await).await })
+    block_on(async { client.add_project_login(project, &request).await.map_err(with_upgrade_hint) })
 }
 
 /// Differs for each kind of job, so that one environment can have a login for each.

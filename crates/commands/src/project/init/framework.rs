@@ -30,8 +30,7 @@ impl Framework {
             return None;
         }
         let manifest = text_of(Path::new("package.json"))?;
-        let manifest: serde_json::Value =
-            serde_json::from_str(manifest.trim_start_matches('\u{feff}')).ok()?;
+        let manifest: serde_json::Value = serde_json::from_str(&manifest).ok()?;
         let uses = |package: &str| {
             let lists = ["dependencies", "devDependencies"];
             lists.iter().any(|list| manifest.pointer(&format!("/{list}/{package}")).is_some())

@@ -12,8 +12,8 @@ const UNSEARCHED_FOLDERS: [&str; 9] =
 
 /// Returns `None` for anything but a small, readable text file.
 pub(super) fn text_of(path: &Path) -> Option<String> {
-    fs::metadata(path).ok().filter(|file| file.is_file() && file.len() <= FILE_BYTES_MAX)?;
-    fs::read_to_string(path).ok()
+    let size = fs::metadata(path).ok().filter(|file| file.is_file() && file.len() <= FILE_BYTES_MAX)?.len();
+    crate::input::read_text(path, size).ok().map(|text| text.as_str().to_owned())
 }
 
 pub(super) fn is_in_repository(path: &Path) -> bool {

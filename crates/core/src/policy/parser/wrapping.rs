@@ -13,12 +13,11 @@ impl Parser<'_> {
         &mut self,
         divide: fn(u128, u128) -> u128,
     ) -> Result<Option<Seconds>, PolicyError> {
-        self.mentions_wrapping = true;
         self.assignment()?;
         let invalid = error_at(self.line, PolicyFault::Expected("seconds or a duration such as \"90s\""));
         let nanos = match self.advance()? {
             Token::Word(word) if self.is_json && word == "null" => 0,
-            Token::Text(text) | Token::Word(text) => duration::parse_nanos(&text).map_err(|_| invalid)?,
+            Token::Text(text) | Token::Word(text) => duration::stored_nanos(&text).map_err(|_| invalid)?,
             Token::Punctuation(_) | Token::End => return Err(invalid),
         };
         let seconds = u64::try_from(divide(nanos, NANOS_PER_SECOND)).map_err(|_| invalid)?;

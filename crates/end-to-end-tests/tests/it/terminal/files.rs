@@ -53,7 +53,7 @@ async fn accepts_windows_encodings() {
     expect_code(&run(&vault, &["backup", "verify", "backup.txt"]), 0, ": OK");
     expect_code(&run(&vault, &["restore", "backup.txt", "--yes"]), 0, "restored");
     keep("backup.txt", &utf_16);
-    expect_code(&run(&vault, &["restore", "backup.txt", "--yes"]), 1, "UTF-16 byte-order mark");
+    expect_code(&run(&vault, &["restore", "backup.txt", "--yes"]), 1, "encoded as UTF-16");
 }
 
 #[tokio::test]

@@ -40,7 +40,9 @@ async fn decodes_files_and_trims_pasted_newline() {
     browser.wait_for_text("prod.env is not valid UTF-8");
     assert_eq!(browser.eval("document.querySelector('#paste').value"), "");
     choose_file(&mut browser, "app.properties", b"a=caf\xe9");
-    browser.wait_for("document.querySelector('#paste').value === 'a=café'");
+    browser.wait_for_text("app.properties is not valid UTF-8");
+    choose_file(&mut browser, "unmarked.env", b"A\0=\0a\0");
+    browser.wait_for_text("unmarked.env is not valid UTF-8");
     choose_file(&mut browser, "prod.env", b"\xff\xfeA\0=\0\xe9\0");
     browser.wait_for("document.querySelector('#paste').value === 'A=é'");
     assert_eq!(browser.eval("document.querySelector('#paste-error').textContent"), "");

@@ -151,7 +151,7 @@ fn yaml_merges_agree_with_pyyaml() {
     assert_agree(&files, &ours, &parsers::python("read-yaml", &files));
 }
 
-/// Generates properties files in UTF-8 or Latin-1.
+/// Generates properties files.
 fn properties_file() -> impl Strategy<Value = Vec<u8>> {
     const TEXT: &[&str] = &[
         "a", "b", "t", "ü", " ", "\t", "\x0c", "=", ":", "#", "!", "\\", "\\\\", "\\u00e9", "\\u12", "\\\n",
@@ -159,13 +159,9 @@ fn properties_file() -> impl Strategy<Value = Vec<u8>> {
     ];
     let line =
         (select(&["a", "b.c", " ü", "#", "! ", ""][..]), pieces(TEXT, 6), select(&["\n", "\r\n", "\r"][..]));
-    (vec(line, 1..4), any::<bool>()).prop_map(|(lines, is_latin_1)| {
+    vec(line, 1..4).prop_map(|lines| {
         let text: String = lines.iter().map(|(key, text, end)| [key, text.as_str(), end].concat()).collect();
-        if is_latin_1 {
-            text.chars().map(|letter| u8::try_from(letter).unwrap()).collect()
-        } else {
-            text.into_bytes()
-        }
+        text.into_bytes()
     })
 }
 

@@ -10,8 +10,9 @@ Environment variables configure the vault; there is no configuration file. It re
 
 - **Invalid values:** the vault doesn't start. It reports all of them, each on one line with its name and the reason, and
   never shows the value of a secret setting.
-- **Secret settings** can be read from the file named by `NAME_FILE`. The file must be UTF-8, or UTF-16 with a
-  byte-order mark. The mark and one trailing newline are ignored. Setting both `NAME` and `NAME_FILE` is an error.
+- **Secret settings** can be read from the file named by `NAME_FILE`. It is a [text file](client.md#text-files),
+  and one trailing newline is ignored. Setting both `NAME` and `NAME_FILE` is an error.
+- **Names that end in `_SECS`** take seconds or a [duration](client.md#durations), such as `1h30m`.
 - **Empty values** are an error, except for lists. To leave a setting out, unset it.
 - **Unknown names** that begin with `VAULT_` cause a warning that suggests the closest known name.
 - **Service links** that Kubernetes adds, such as `VAULT_API_PORT=tcp://…`, are ignored.

@@ -189,7 +189,12 @@ impl<'a> Edits<'a> {
     }
 
     pub(super) fn seconds(&self, key: &str) -> Result<Option<Seconds>, AppError> {
-        Ok(self.number(key)?.map(Seconds::new))
+        let label = self.input(key).map_or(key, |input| &*input.label);
+        let parse = |text: String| match text.is_empty() {
+            true => Ok(Seconds::ZERO),
+            false => hyperion_vault_core::duration::parse_typed(&text),
+        };
+        self.text(key).map(parse).transpose().map_err(|error| AppError::Invalid(format!("{label} {error}")))
     }
 
     pub(super) fn description(&self) -> Result<Option<TokenText>, AppError> {

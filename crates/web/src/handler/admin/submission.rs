@@ -4,7 +4,6 @@ use axum::http::StatusCode;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::Call;
-use hyperion_vault_pipeline::query::parse_number;
 use zeroize::Zeroizing;
 
 use super::notices;
@@ -27,9 +26,9 @@ impl Form {
 
     /// Returns `None` if the field is zero or absent.
     pub(super) fn lifetime(&self) -> Result<Option<Seconds>, AppError> {
-        let seconds = parse_number(self.button("lifetime").unwrap_or("0"))
-            .ok_or_else(|| AppError::Invalid("the lifetime must be a whole number of seconds".to_owned()))?;
-        Ok((seconds > 0).then(|| Seconds::new(seconds)))
+        let lifetime = hyperion_vault_core::duration::parse_typed(self.button("lifetime").unwrap_or("0"))
+            .map_err(|error| AppError::Invalid(format!("the lifetime {error}")))?;
+        Ok((lifetime > Seconds::ZERO).then_some(lifetime))
     }
 }
 

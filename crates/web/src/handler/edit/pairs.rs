@@ -51,9 +51,10 @@ pub(super) fn validate(pairs: &mut [Pair]) -> bool {
             && pair.is_json
             && let Err(problem) = serde_json::from_str::<&RawValue>(text.as_input())
         {
-            *error = Some(format!(
-                "Enter valid JSON, such as 5432 or true, or change the type to Text: {problem}."
-            ));
+            let fault = hyperion_vault_core::syntax::JsonFault::find(text.as_input().as_bytes(), &problem);
+            let fault = fault.map(|fault| format!(": {fault}")).unwrap_or_default();
+            *error =
+                Some(format!("Enter valid JSON, such as 5432 or true, or change the type to Text{fault}."));
             is_valid = false;
         }
     }

@@ -3,7 +3,6 @@
 use hyperion_vault_app::secrets::DescribedSecret;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::vendor_expiry::{dates, join};
-use hyperion_vault_pipeline::query::parse_number;
 
 use crate::form::Form;
 use crate::view::{Edit, Field, Settings};
@@ -24,7 +23,8 @@ pub(super) fn stored(DescribedSecret { secret, settings, .. }: &DescribedSecret)
 /// Reads the fields whose names start with `prefix`. An absent field keeps its value from `default`.
 pub(super) fn from_form(form: &Form, prefix: &str, default: Settings) -> Settings {
     let text = |name: &str| form.button(&format!("{prefix}{name}"));
-    let seconds = |name: &str| text(name).and_then(parse_number).map(Seconds::new);
+    let seconds =
+        |name: &str| text(name).and_then(|text| hyperion_vault_core::duration::parse_typed(text).ok());
     Settings {
         description: text("description").map_or(default.description, str::to_owned),
         interval: seconds("interval").unwrap_or(default.interval),

@@ -27,7 +27,7 @@ async fn setup_allows_a_working_day_and_keeps_an_existing_limit() {
         provider.cli(&format!("{start} {} {more}", provider.url), code, words);
     };
     setup("--path day --group ops", 0, "lasts up to 10h, a working day");
-    setup("--path day --group dev --max-ttl 24h", 1, "write auth/day/role/people token_max_ttl=24h");
+    setup("--path day --group dev --max-ttl 24h", 1, "write auth/day/role/people token_max_ttl=1d");
     setup("--path week --group ops --max-ttl 0", 1, "must be above 0");
     setup("--path week --group ops --max-ttl 7d", 0, "lasts up to 7d");
     setup("--path week --group dev", 0, "write auth/week/role/people token_max_ttl=10h");

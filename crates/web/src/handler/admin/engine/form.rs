@@ -170,12 +170,7 @@ fn encode(form: &Form, field: &Field) -> Zeroizing<String> {
 /// Formats a stored value as a user would type it.
 fn editable(field: &Field, value: &Value) -> String {
     match (field.kind, value.as_u64()) {
-        (FieldKind::Duration, Some(seconds @ 1..)) => {
-            let mut units = [(86_400, 'd'), (3_600, 'h'), (60, 'm')].into_iter();
-            let (length, unit) =
-                units.find(|(length, _)| seconds.is_multiple_of(*length)).unwrap_or((1, 's'));
-            format!("{}{unit}", seconds / length)
-        }
+        (FieldKind::Duration, Some(seconds @ 1..)) => hyperion_vault_core::duration::format_secs(seconds),
         (FieldKind::List, _) if value.is_object() => {
             let pairs = value.as_object().into_iter().flatten();
             Vec::from_iter(pairs.map(|(key, value)| format!("{key}={}", joined(value, "")))).join(", ")
