@@ -278,8 +278,8 @@ impl Backups {
         let cluster = meta::cluster(&**view)?.ok_or_else(not_initialized)?;
         let name = BackupName::new(&cluster.id, replica.present_time(), log_index);
         Ok(match replica.lineage() {
-            Some(lineage) if cluster.feature_level >= format::LABELS_SINCE => name.labelled(&lineage, reason),
-            _ => name,
+            Some(lineage) => name.labelled(&lineage, reason),
+            None => name,
         })
     }
 

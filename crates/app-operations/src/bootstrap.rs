@@ -2,7 +2,8 @@
 //! token.
 //!
 //! Requests are accepted once the ID and key exist. Tokens are accepted only after all steps complete, because their
-//! permissions cannot be verified earlier.
+//! permissions cannot be verified earlier. These steps also run below the floor of feature levels, because removing a
+//! member that never started takes an admin's token.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -144,6 +145,7 @@ impl ClusterBootstrap {
             // Raise the feature level first, so that a new vault records history from its first write.
             self.replica.wait_for_level(FEATURE_LEVEL).await?;
         }
+        self.replica.wait_for_floor().await?;
         self.replica.mark_initialized();
         let ring = wrapped.ring.clone();
         let opened = unwrap_integrity_key(InternalCall, &*self.keys, wrapped, &cluster_id).await;

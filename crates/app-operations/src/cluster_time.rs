@@ -18,7 +18,7 @@ use hyperion_vault_core::state::command::{
     EngineCommand, QueueRevocations, Rewind, RewindReport, TimeCommand,
 };
 use hyperion_vault_core::state::table::engine_state;
-use hyperion_vault_core::state::{Command, Effect, Outcome, Refusal, ReserveUse, TIMELINE_SINCE, preview};
+use hyperion_vault_core::state::{Command, Effect, Outcome, Refusal, ReserveUse, preview};
 use hyperion_vault_core::time::Timestamp;
 
 pub struct ClusterTime {
@@ -55,7 +55,6 @@ impl ClusterTime {
     /// # Errors
     /// [`AppError::Conflict`] if cluster time is not ahead.
     pub async fn rewind(&self, _: AdminPermit, audit: &mut AuditContext) -> Result<TimeReport, AppError> {
-        self.replica.require_level(TIMELINE_SINCE).await?;
         // Store the latest jump of the clocks first. Otherwise the rewind would take an earlier jump for the start of
         // the wrong time.
         if self.replica.time_ahead_ms()? > 0

@@ -86,6 +86,10 @@ impl Job for GrantCheck {
         RunsOn::EveryNode
     }
 
+    fn runs_below_floor(&self) -> bool {
+        true
+    }
+
     fn round(&self) -> BoxFuture<'_, Duration> {
         Box::pin(async move {
             if !self.grants.accepts_tokens() {

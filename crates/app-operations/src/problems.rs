@@ -201,7 +201,7 @@ impl Problems {
         );
         let lacks_leader = !reports.iter().any(|(_, report)| report.leads && !report.is_partial);
         findings.extend(reports.into_iter().flat_map(|(_, report)| report.problems));
-        let mut has_records = self.keeps_records();
+        let mut has_records = true;
         for node in nodes.iter().copied().map(Some).chain(lacks_leader.then_some(None)) {
             match self.recorded(node) {
                 Ok(recorded) => findings.extend(recorded.into_values().flatten()),
@@ -302,7 +302,9 @@ impl Problems {
 
     /// Whether this node has caught up since its start. Until then its state may be old, and [`NodeProblems`] says why.
     fn has_started(&self) -> bool {
-        self.replica.check_prepared().is_ok() && self.grants.accepts_tokens()
+        self.replica.check_prepared().is_ok()
+            && self.grants.accepts_tokens()
+            && self.replica.has_floor() == Ok(true)
     }
 
     /// Falls back to the node's clock, because a node whose state can't be read must still report that fault.

@@ -17,8 +17,8 @@ use hyperion_vault_core::limits::{
 use hyperion_vault_core::policy::{AdminPermit, Principal};
 use hyperion_vault_core::state::held::{self, Item};
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
-use hyperion_vault_core::state::table::{access_counts, holdings, leases, meta, one_time, service_tokens};
-use hyperion_vault_core::state::{OWNERS_SINCE, Rows, StateFault};
+use hyperion_vault_core::state::table::{access_counts, holdings, leases, one_time, service_tokens};
+use hyperion_vault_core::state::{Rows, StateFault};
 use hyperion_vault_core::usage::{Owner, Resource};
 
 /// Maximum number of owners reported for each resource.
@@ -54,14 +54,9 @@ pub struct Freed {
 }
 
 impl QuotaUsage {
-    /// # Errors
-    /// [`AppError::Conflict`] during an upgrade, when owners are not recorded yet.
     pub async fn report(&self, _: AdminPermit) -> Result<Vec<ResourceUsage>, AppError> {
-        self.replica.require_level(OWNERS_SINCE).await?;
         let view = self.replica.view();
-        let level = meta::feature_level(&*view)?;
-        let kept = Resource::ALL.into_iter().filter(|resource| resource.since() <= level);
-        kept.map(|resource| Ok(usage_of(&*view, resource)?)).collect()
+        Resource::ALL.into_iter().map(|resource| Ok(usage_of(&*view, resource)?)).collect()
     }
 
     /// Revokes or deletes all that an owner holds of a resource, except the caller's token and its ancestors. Needs an admin.
@@ -77,7 +72,6 @@ impl QuotaUsage {
         let owner = Owner::parse(owner)?;
         audit.set_name(owner.as_str());
         audit.detail(resource.as_str());
-        self.replica.require_level(resource.since()).await?;
         let spared = held::chain(&*self.replica.view(), &caller.fingerprint)?;
         let mut last = None;
         let mut batch = Vec::new();

@@ -29,6 +29,9 @@ impl Readiness {
     /// Returns the first reason that the node is not ready. The message contains no secrets.
     pub async fn check(&self) -> Result<(), String> {
         self.check_without_kms()?;
+        // A rolling upgrade waits for this check before it restarts the next node.
+        self.check_floor()
+            .or_else(|reason| if self.replica.awaits_only_upgrades() { Ok(()) } else { Err(reason) })?;
         self.envelopes.health().await.map_err(|error| error.to_string())?;
         self.replica.check_standing()
     }
@@ -37,6 +40,7 @@ impl Readiness {
     /// this node is no worse than the others, and still serves the secrets whose keys it has cached.
     pub fn check_serving(&self) -> Result<(), String> {
         self.check_without_kms()?;
+        self.check_floor()?;
         self.replica.check_standing()
     }
 
@@ -45,6 +49,10 @@ impl Readiness {
         self.replica.check_prepared()?;
         self.check_components()?;
         self.replica.check_standing()
+    }
+
+    fn check_floor(&self) -> Result<(), String> {
+        self.replica.check_floor().map_err(|error| error.to_string())
     }
 
     fn check_without_kms(&self) -> Result<(), String> {

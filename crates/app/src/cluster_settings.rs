@@ -7,8 +7,7 @@ use hyperion_vault_core::auth::{AuthMount, AuthName, ClusterSetting, MethodSetti
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::state::command::{DeleteClusterSetting, PutClusterSetting};
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
-use hyperion_vault_core::state::table::meta;
-use hyperion_vault_core::state::{Command, MOUNTS_SINCE, Refusal};
+use hyperion_vault_core::state::{Command, Refusal};
 
 use crate::error::AppError;
 use crate::ports::View;
@@ -175,13 +174,10 @@ impl ClusterSettings {
             let replaces = found.as_ref().map(|found| found.mac);
             let had =
                 found.as_ref().map(|old| Name::of_setting(mount, name, &old.setting)).unwrap_or_default();
-            let mut setting = make(found.map(|found| found.setting))?;
+            let setting = make(found.map(|found| found.setting))?;
             let mut taken = Name::of_setting(mount, name, &setting);
             taken.retain(|name| !had.contains(name));
             revision::check_record(expected.as_deref(), replaces.as_ref())?;
-            if meta::feature_level(&*self.replica.view())? < MOUNTS_SINCE {
-                setting.clear_inert_token_fields();
-            }
             match self.replica.change(self.put_command(mount, name, setting, replaces)?, audit).await {
                 Ok(_) => {
                     drop(lock);

@@ -179,7 +179,6 @@ impl Engines {
         if let Some(FixedMount { kind, path, .. }) = FixedMount::of_kind(engine.kind()) {
             return Err(AppError::Invalid(format!("{kind} cannot be mounted: it is always at {path}/")));
         }
-        self.replica.require_level(engine.feature_level()).await?;
         self.store.enable(&self.secret_mounts, permit, engine.kind(), settings, audit).await
     }
 

@@ -52,6 +52,8 @@ pub enum Unavailability {
     ConnectionLimit,
     /// No leader or quorum is reachable.
     Quorum,
+    /// Members that are down or run an old release keep the cluster's feature level below the floor.
+    Members,
     /// The KMS is down or throttling.
     Kms,
     /// An outside service stopped answering after it may have used the caller's credential.

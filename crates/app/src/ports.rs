@@ -84,6 +84,11 @@ pub trait Consensus: Send + Sync + 'static {
     /// Returns the index of the last applied entry, or 0 if there is none.
     fn applied_index(&self) -> u64;
 
+    /// The members as this node sees them.
+    fn members(&self) -> Vec<MemberStatus> {
+        Vec::new()
+    }
+
     /// Returns whether this node is the leader.
     fn is_leader(&self) -> bool;
 

@@ -74,7 +74,7 @@ impl Method for CertificateMethod {
                     role.display_name.as_ref().map_or(name.as_str(), TokenText::as_str).to_owned(),
                 ),
                 metadata: metadata.into_iter().collect(),
-                certificates: unbound::recorded(host, &config, certificates)?,
+                certificates: unbound::recorded(&config, certificates),
                 role: name,
                 token: role.token,
                 ..Verified::default()

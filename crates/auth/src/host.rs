@@ -19,8 +19,6 @@ pub trait Host: Send + Sync {
     /// What the members' clocks show, to compare with the dates of other systems. It can go back.
     fn now(&self) -> Result<Timestamp, AuthError>;
 
-    fn feature_level(&self) -> Result<u32, AuthError>;
-
     /// Returns those of the X.509 certificates, in DER, that a CA of this vault has revoked, or that depend on a revoked CA.
     fn revoked_among<'a>(
         &'a self,

@@ -35,7 +35,6 @@ pub use routes::ROUTES;
 use crate::credentials::Leased;
 
 pub const DESCRIPTION: (&str, &str) = ("AWS", "Issues temporary AWS credentials and short-lived IAM users.");
-const SINCE: u32 = 16;
 
 pub struct Aws {
     api: Outside<dyn AwsApi>,
@@ -73,10 +72,6 @@ impl Engine for Aws {
 
     fn description(&self) -> (&'static str, &'static str) {
         DESCRIPTION
-    }
-
-    fn feature_level(&self) -> u32 {
-        SINCE
     }
 
     fn routes(&self) -> &'static [Route] {

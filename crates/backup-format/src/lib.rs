@@ -35,7 +35,7 @@ use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::wrap::BranchKeyId;
 
 pub use archive::{ArchiveError, ArchiveReader, ArchiveWriter};
-pub use name::{BackupName, LABELS_SINCE, Reason};
+pub use name::{BackupName, Reason};
 pub use reader::{BackupReader, LineLimit, Verified, has_valid_checksum, read_all};
 pub use writer::BackupWriter;
 

@@ -1,15 +1,12 @@
 //! The file name of a backup, which records who took it, when and why, so that a listing needs no download.
 //!
-//! The form is `hyperion-vault-<cluster>-<time>-<lineage>-<reason>-<log index>.jsonl`. Below feature level
-//! [`LABELS_SINCE`] it has no lineage or reason.
+//! The form is `hyperion-vault-<cluster>-<time>-<lineage>-<reason>-<log index>.jsonl`. Those of releases before 0.6.0
+//! have no lineage or reason.
 
 use std::fmt;
 
 use hyperion_vault_api::time::{parse_rfc3339, rfc3339};
 use hyperion_vault_core::time::Timestamp;
-
-/// The first feature level at which every member recognizes a name with a lineage and a reason.
-pub const LABELS_SINCE: u32 = 16;
 
 const PREFIX: &str = "hyperion-vault-";
 const SUFFIX: &str = ".jsonl";

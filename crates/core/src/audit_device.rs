@@ -6,9 +6,6 @@ use minicbor::{Decode, Encode};
 
 use crate::auth::AuthName;
 
-/// The feature level of audit devices.
-pub const AUDIT_DEVICES_SINCE: u32 = 16;
-
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct AuditDevice {
     /// Random. A node remembers under it how far it has copied.

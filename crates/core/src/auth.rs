@@ -33,14 +33,14 @@ pub use kubernetes::{KubernetesConfig, KubernetesRole};
 pub use kv_mount::KvMount;
 pub use method::{AuthMethod, MethodName};
 pub use method_row::{MethodData, MethodRole, UserMapping};
-pub use mount::{AUTH_MOVES_SINCE, AuthMount};
+pub use mount::AuthMount;
 pub use quotas::{Allowance, QuotaConfig, QuotaMount, QuotaPath, QuotaScope, Quotas, Rate, RateLimit};
 pub use sealed::SealedSetting;
 pub use secrets_mount::SecretsMount;
 pub use setting_name::{MethodSetting, SettingName};
 pub use token_role::TokenRole;
 pub use token_settings::TokenSettings;
-pub use token_type::{BATCH_TOKENS_SINCE, TokenType};
+pub use token_type::TokenType;
 pub use userpass::User;
 
 use crate::access_event::AccessEvent;

@@ -43,7 +43,7 @@ error_codes! {
     NotFound = "not_found": "The secret, role, key, lease or other record does not exist.",
     MountNotFound = "mount_not_found": "No secrets engine or auth method is mounted at this path.",
     ProjectNotFound = "project_not_found": "No project that the token can see has this name.",
-    UpgradeRequired = "upgrade_required": "Projects are available once every node runs a version that has them.",
+    UpgradeRequired = "upgrade_required": "This is available once every node runs a version that has it.",
     Conflict = "conflict": "The request conflicts with the current state, for example because the name is taken.",
     ForceRequired = "force_required": "The change is unsafe, and is made only if it is forced.",
     VersionRequired = "version_required": "The secret requires check-and-set. Send its current version.",
@@ -54,6 +54,7 @@ error_codes! {
     ForeignCertificate = "foreign_certificate": "No key of this PKI mount signed the certificate.",
     NodeBehind = "node_behind": "This node has not applied the requested index yet. Retry, or use another node.",
     NoQuorum = "no_quorum": "No leader or quorum is reachable. Retry, or use another node.",
+    MembersAwaited = "members_awaited": "The vault serves once the members that the message names are started, upgraded or removed.",
     KmsUnavailable = "kms_unavailable": "The KMS is down, is throttling or refuses the vault's requests.",
     DiskFull = "disk_full": "A disk that the request needs is nearly full.",
     Unavailable = "unavailable": "The request cannot be served now for another reason. Retry later.",
@@ -80,7 +81,7 @@ mod tests {
             locked_out rate_limited not_found mount_not_found project_not_found upgrade_required \
             conflict force_required version_required \
             version_mismatch cursor_expired ttl_too_long ca_exists foreign_certificate node_behind no_quorum \
-            kms_unavailable disk_full unavailable unconfirmed external_failure internal";
+            members_awaited kms_unavailable disk_full unavailable unconfirmed external_failure internal";
         let parsed: Option<Vec<_>> = published.split(' ').map(ErrorCode::parse).collect();
         assert_eq!(parsed.as_deref(), Some(ErrorCode::ALL));
     }

@@ -70,8 +70,7 @@ impl Generator {
         if has_entropy(&self) { Ok(self) } else { Err(GeneratorError::Guessable) }
     }
 
-    /// Whether the generator has required sets, which nodes below [`RULES_SINCE`](crate::state::RULES_SINCE) can't
-    /// decode.
+    /// Whether the generator has required sets.
     #[must_use]
     pub const fn has_rules(&self) -> bool {
         !self.required.is_empty()

@@ -184,8 +184,6 @@ pub struct HistorySettings {
 }
 
 impl HistorySettings {
-    pub const KEEP_FOR_SINCE: u32 = 16;
-
     /// The settings of a new environment, which keeps history by age even in a mount with a lower limit.
     #[must_use]
     pub fn for_environment() -> HistorySettings {

@@ -5,14 +5,11 @@ use crate::time::Seconds;
 
 /// Maximum length of a secret name, in UTF-8 bytes.
 pub const SECRET_NAME_BYTES_MAX: usize = 512;
-/// Maximum length of a secret name below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
-pub const LEGACY_SECRET_NAME_BYTES_MAX: usize = 255;
 /// Maximum length of a role or token name. These names are ASCII.
 pub const GRANT_NAME_BYTES_MAX: usize = 128;
 /// Maximum length of a description, in characters.
 pub const DESCRIPTION_CHARS_MAX: usize = 1_024;
-/// Maximum length of a username or password. Below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE), this
-/// also limits opaque values.
+/// Maximum length of a username or password.
 pub const CREDENTIAL_BYTES_MAX: usize = 65_536;
 /// Maximum size of an opaque value or a JSON-encoded map.
 pub const VALUE_BYTES_MAX: usize = 1024 * 1024;

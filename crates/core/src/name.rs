@@ -6,9 +6,7 @@ use std::fmt;
 
 use smol_str::SmolStr;
 
-use crate::limits::{
-    AUTHOR_BYTES_MAX, GRANT_NAME_BYTES_MAX, LEGACY_SECRET_NAME_BYTES_MAX, SECRET_NAME_BYTES_MAX,
-};
+use crate::limits::{AUTHOR_BYTES_MAX, GRANT_NAME_BYTES_MAX, SECRET_NAME_BYTES_MAX};
 use crate::mount::MountId;
 
 /// An invalid name. Messages never include the input.
@@ -182,11 +180,6 @@ impl SecretName {
     pub(crate) fn hidden_prefix(&self) -> String {
         format!("{}{HIDDEN_SEPARATOR}", self.as_qualified())
     }
-
-    /// Whether builds below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE) can decode this name.
-    pub(crate) fn is_legacy_compatible(&self) -> bool {
-        self.0.len() <= LEGACY_SECRET_NAME_BYTES_MAX && uses_legacy_alphabet(&self.0)
-    }
 }
 
 impl fmt::Display for SecretName {
@@ -305,12 +298,6 @@ pub(crate) fn is_secret_name_char(character: char) -> bool {
     character != '*' && !character.is_control()
 }
 
-/// Whether `text` uses only the characters allowed in names and rule paths below feature level
-/// [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
-pub(crate) fn uses_legacy_alphabet(text: &str) -> bool {
-    text.bytes().all(|byte| is_grant_name_byte(byte) || byte == b'/')
-}
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
@@ -340,18 +327,6 @@ mod tests {
         for bad in ["a\0", "a\n", "a\u{1}", "a\u{7f}", "a\u{85}", "a*", "*"] {
             assert!(matches!(SecretName::parse(bad), Err(NameError::Character { .. })), "{bad:?}");
         }
-    }
-
-    /// Nodes running an older build halt on a name they can't decode.
-    #[test]
-    fn detects_legacy_compatible_names() {
-        for first in ["a", "Prod/db-1/pass_word.v2", &"x".repeat(255)] {
-            assert!(name(first).is_legacy_compatible(), "{first}");
-        }
-        for later in ["a b", "ä", &"x".repeat(256)] {
-            assert!(!name(later).is_legacy_compatible(), "{later}");
-        }
-        assert!(!name("a").hidden(&ID).is_legacy_compatible());
     }
 
     #[test]

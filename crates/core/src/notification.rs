@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use minicbor::bytes::ByteArray;
 use minicbor::{Decode, Encode};
 
-use crate::access_event::ACCESS_EVENTS_SINCE;
 use crate::auth::{AuthName, GuardedBytes};
 use crate::name::Author;
 use crate::project::ProjectId;
@@ -40,12 +39,6 @@ impl Destination {
     #[must_use]
     pub fn namespace() -> AuthName {
         AuthName::parse("/notifications").unwrap_or_default()
-    }
-
-    /// The feature level that this record needs.
-    #[must_use]
-    pub fn level(&self) -> u32 {
-        if self.subscription.access.is_some() { ACCESS_EVENTS_SINCE } else { NOTIFICATIONS_SINCE }
     }
 
     /// Compares everything but the progress of delivery.

@@ -62,12 +62,11 @@ pub use permit::{ApiCall, Permit, Requirement};
 pub use placeholder::Placeholder;
 pub use project_permit::ProjectPermit;
 pub use protection::{Protection, ProtectionBuilder};
-pub(crate) use reviewing::REVIEW_RULE_SINCE;
 pub use reviewing::{REVIEW_PATH, ReviewPermit};
 pub use rule_path::RulePathError;
 pub use template::TemplateValues;
 pub use watching::Watcher;
-pub use wrapping::{WRAPPING_LIMITS_SINCE, WrappingLimits};
+pub use wrapping::WrappingLimits;
 
 use crate::grant::{self, GrantMac};
 use crate::identity::CallerEntity;
@@ -436,14 +435,6 @@ mod tests {
         let prefix = |length| PathPattern::parse(&("x".repeat(length) + "*"));
         assert!(prefix(512).is_ok());
         assert_eq!(prefix(513), Err(NameError::TooManyBytes { max: 513 }));
-    }
-
-    #[test]
-    fn detects_legacy_compatible_patterns() {
-        for (prefix, expected) in [("x".repeat(255), true), ("x".repeat(256), false), ("ä".to_owned(), false)]
-        {
-            assert_eq!(PathPattern::parse(&(prefix + "*")).unwrap().is_legacy_compatible(), expected);
-        }
     }
 
     #[test]

@@ -12,29 +12,23 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 pub use self::deleted::{DeletedEnvironment, FormerMember, FormerRole, LayerOrder, SecretMark};
-pub use self::environment_id::{ENVIRONMENT_IDS_SINCE, EnvironmentId};
+pub use self::environment_id::EnvironmentId;
 pub use self::reach::{InvalidRulePath, Place, Reach, rule_path};
-use crate::access_request::{REQUESTS_SINCE, RequestRule};
+use crate::access_request::RequestRule;
 use crate::auth::AuthName;
 use crate::identity::{IdentityId, IdentityKind};
 use crate::name::{NameError, RoleName, SecretName};
 use crate::project_credential::ProjectCredential;
 use crate::project_preview::Preview;
 use crate::project_rename::Rename;
-use crate::state::SAFE_DEFAULTS_SINCE;
+use crate::state::{FIRST_FEATURE_LEVEL, SAFE_DEFAULTS_SINCE};
 
-/// The feature level of projects and of [`Batch`](crate::state::command::Batch).
-pub const PROJECTS_SINCE: u32 = 16;
 pub const PROJECTS_MAX: usize = 1_000;
 pub const PROJECT_ENVIRONMENTS_MAX: usize = 64;
 pub const PROJECT_OWNERS_MAX: usize = 32;
-/// The feature level of layers, sharing, previews and recorded renames.
-pub const LAYERS_SINCE: u32 = 17;
 pub const ENVIRONMENT_LAYERS_MAX: usize = 8;
 /// The most projects with which one environment is shared.
 pub const ENVIRONMENT_SHARES_MAX: usize = 256;
-/// The feature level of [`Project::expand`] and [`Project::mask`].
-pub const PROJECT_SETTINGS_SINCE: u32 = 18;
 
 pub type ProjectId = [u8; 16];
 
@@ -186,13 +180,8 @@ impl Project {
 
     /// A layer of another project is in force only if that project is among `others`, and shares it with this one.
     pub fn reach(&self, environment: &Environment, others: &[Project]) -> Result<Reach, NameError> {
-        let in_force = |layer: &Layer| {
-            let source = [self].into_iter().chain(others).find(|source| source.id == layer.project)?;
-            let found = source.environment_at(&layer.path)?;
-            (source.id == self.id || found.is_shared_with(&self.id))
-                .then(|| Place { path: layer.path.clone(), is_folder: found.is_folder })
-        };
-        let layers = environment.layers().iter().filter_map(in_force).collect();
+        let in_force = self.layers_in_force(environment, others).into_iter();
+        let layers = in_force.map(|(source, layer)| source.place_of(layer)).collect::<Result<_, _>>()?;
         Ok(Reach { own: self.place_of(environment)?, layers })
     }
 
@@ -216,20 +205,10 @@ impl Project {
         self.environments.iter().any(|it| it.requests.is_some())
     }
 
-    /// The feature level that this record needs. IDs need none, because an earlier release can skip them.
+    /// The feature level that this record needs.
     #[must_use]
     pub fn level(&self) -> u32 {
-        if self.deleted.is_some() {
-            SAFE_DEFAULTS_SINCE
-        } else if self.has_request_rules() {
-            REQUESTS_SINCE
-        } else if self.expand.is_some() || self.mask.is_some() {
-            PROJECT_SETTINGS_SINCE
-        } else if self.has_layers() || self.has_previews() || self.renames.is_some() {
-            LAYERS_SINCE
-        } else {
-            PROJECTS_SINCE
-        }
+        if self.deleted.is_some() { SAFE_DEFAULTS_SINCE } else { FIRST_FEATURE_LEVEL }
     }
 
     /// Whether `name` is below the project's folder.
@@ -339,18 +318,16 @@ mod tests {
         let id = "01".repeat(16);
         let expected = format!("821819818650{id}616181846162f46163616481820150{id}f580");
         assert_eq!(hex::encode(minicbor::to_vec(setting).unwrap()), expected);
-        assert_eq!(project().level(), PROJECTS_SINCE);
     }
 
     #[test]
     fn encoding_of_settings_is_stable() {
         let project = Project { expand: Some(true), mask: Some(true), ..project() };
         assert!(hex::encode(minicbor::to_vec(&project).unwrap()).ends_with("f580f6f5f5"));
-        assert_eq!(project.level(), PROJECT_SETTINGS_SINCE);
     }
 
     #[test]
-    fn a_stored_id_changes_neither_the_mac_nor_the_level() {
+    fn a_stored_id_does_not_change_the_mac() {
         let mac_input = |project: &Project| {
             let setting = ClusterSetting::Project(Box::new(project.clone()));
             let name = Project::row_name(&project.folder).unwrap();
@@ -362,7 +339,7 @@ mod tests {
 
         let mut project = project();
         project.fix_ids();
-        assert_eq!((mac_input(&project), project.level()), (mac_input(&older), older.level()));
+        assert_eq!(mac_input(&project), mac_input(&older));
 
         project.environments.first_mut().unwrap().write_role = RoleName::parse("f").unwrap();
         assert_eq!(id(&project), id(&older));
@@ -379,6 +356,5 @@ mod tests {
         let id = "02".repeat(16);
         let expected = format!("866162f461636164818250{id}63652f668190{id}");
         assert_eq!(hex::encode(minicbor::to_vec(&*environment).unwrap()), expected);
-        assert_eq!(project.level(), LAYERS_SINCE);
     }
 }

@@ -12,7 +12,6 @@ use crate::secret::{Secret, SecretId};
 use crate::service_token::TokenMetadata;
 use crate::time::{Seconds, Timestamp};
 
-pub const PREVIEWS_SINCE: u32 = 17;
 /// Leaves room for the environments in a rename of the project, which moves at most 128 secrets.
 pub const PROJECT_PREVIEWS_MAX: usize = 100;
 pub const PREVIEW_LIFETIME_DEFAULT: Seconds = Seconds::new(7 * 86_400);
@@ -124,13 +123,6 @@ impl Environment {
 }
 
 impl Project {
-    /// Whether the record needs the feature level [`PREVIEWS_SINCE`].
-    #[must_use]
-    pub fn has_previews(&self) -> bool {
-        self.environments.iter().any(|environment| environment.previews.is_some())
-            || self.credentials.iter().any(|credential| credential.preview_lifetime.is_some())
-    }
-
     /// The CI logins for previews, each with its environment.
     pub fn preview_logins(&self) -> impl Iterator<Item = (&ProjectCredential, &Environment)> {
         let logins = self.credentials.iter().filter(|credential| credential.preview_lifetime.is_some());

@@ -5,7 +5,6 @@ use minicbor::{Decode, Encode};
 use crate::name::SecretName;
 use crate::time::Timestamp;
 
-pub const RENAMES_SINCE: u32 = 17;
 /// A project forgets its oldest renames, those of environments first.
 const RENAMES_MAX: usize = 32;
 

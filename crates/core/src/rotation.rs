@@ -8,8 +8,6 @@ use crate::name::SecretName;
 use crate::secret::VersionNumber;
 use crate::time::{Seconds, Timestamp};
 
-/// The first feature level with [`RotationFault::PasswordRefused`] and plaintext PostgreSQL targets.
-pub const PASSWORD_RULES_SINCE: u32 = 16;
 /// The first feature level at which a rotation can discard its pending password after any fault.
 pub const DISCARDED_PASSWORDS_SINCE: u32 = 18;
 
@@ -152,7 +150,7 @@ pub enum RotationFault {
     Cluster,
     #[n(17)]
     Changed,
-    /// Requires feature level [`PASSWORD_RULES_SINCE`].
+    /// Requires feature level 16.
     #[n(18)]
     PasswordRefused,
 }

@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use crate::generator::Generator;
-use crate::limits::{CREDENTIAL_BYTES_MAX, DESCRIPTION_CHARS_MAX};
+use crate::limits::DESCRIPTION_CHARS_MAX;
 use crate::name::{Author, SecretName};
 use crate::rotation::{PendingVersion, RotationProgress, expired, next_rotation};
 use crate::target::Target;
@@ -27,10 +27,6 @@ impl SecretId {
         &self.0
     }
 }
-
-/// Maximum ciphertext size below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE): a maximum-length
-/// username and password, their framing and the authentication tag.
-const LEGACY_CIPHERTEXT_BYTES_MAX: usize = 2 * CREDENTIAL_BYTES_MAX + 6 + 16;
 
 /// A version number. Starts at 1 and increases each time the value changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
@@ -133,7 +129,7 @@ pub struct SealedVersion {
     /// Time of the latest known master key rotation at or before wrapping, if any.
     #[n(5)]
     pub wrapped_rotation_at: Option<Timestamp>,
-    /// Requires feature level [`RECOVERY_SINCE`](crate::state::RECOVERY_SINCE). Boxed because most vaults have none.
+    /// Requires feature level 11. Boxed because most vaults have none.
     #[n(6)]
     pub recovery: Option<Box<RecoveryCopy>>,
 }
@@ -149,11 +145,6 @@ impl SealedVersion {
     #[must_use]
     pub fn group(&self) -> WrapGroup {
         WrapGroup { epoch: self.epoch(), recipients: self.recovery.as_ref().map(|copy| copy.recipients) }
-    }
-
-    /// Whether the ciphertext fits the size limit below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
-    pub(crate) fn is_legacy_compatible(&self) -> bool {
-        self.ciphertext.len() <= LEGACY_CIPHERTEXT_BYTES_MAX
     }
 }
 

@@ -218,11 +218,6 @@ impl Target {
             },
         })
     }
-
-    /// Whether builds below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE) can decode this target.
-    pub(crate) fn is_legacy_compatible(&self) -> bool {
-        self.login_secret.as_ref().is_none_or(SecretName::is_legacy_compatible)
-    }
 }
 
 fn parse_hosts(texts: &[String], kind: TargetKind) -> Result<Vec<DatabaseHost>, TargetError> {

@@ -10,7 +10,6 @@ use crate::limits::{AUTH_NAME_BYTES_MAX, CHARGED_BYTES_MIN};
 use crate::name::TokenName;
 use crate::service_token::Accessor;
 use crate::short_text::ShortText;
-use crate::state::{OWNERS_SINCE, RECORD_OWNERS_SINCE};
 
 const LOGIN: &str = "login:";
 const ENTITY: &str = "entity:";
@@ -51,15 +50,6 @@ impl Resource {
         Resource::Leases,
         Resource::SecretIds,
     ];
-
-    /// The feature level from which owners are recorded.
-    #[must_use]
-    pub const fn since(self) -> u32 {
-        match self {
-            Resource::Tokens | Resource::OneTime | Resource::Cubbyhole => OWNERS_SINCE,
-            Resource::Certificates | Resource::Leases | Resource::SecretIds => RECORD_OWNERS_SINCE,
-        }
-    }
 
     pub fn parse(text: &str) -> Result<Resource, UsageError> {
         Resource::ALL.into_iter().find(|resource| resource.as_str() == text).ok_or(UsageError::Resource)

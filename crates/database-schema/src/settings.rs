@@ -97,7 +97,7 @@ inputs! {
         /// For MySQL: accepts any certificate.
         tls_skip_verify: Option<bool> => cleared_by_null,
         /// For MySQL: accepts any certificate from the CA. Cloud SQL's have no host name.
-        tls_skip_host_name: Option<bool> => since(16) cleared_by_null,
+        tls_skip_host_name: Option<bool> => cleared_by_null,
         /// Stored for Vault clients, but has no effect.
         max_open_connections: Option<i64> => api_only,
         /// Stored for Vault clients, but has no effect.

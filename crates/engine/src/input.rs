@@ -17,7 +17,7 @@ use crate::{EngineError, Field, FieldKind};
 ///         /// The name or ID of the issuer.
 ///         issuer_ref: String = "default" => common labeled("Issuer"),
 ///         /// The default lifetime.
-///         ttl: Span => since(16),
+///         ttl: Span => since(19),
 ///     }
 /// }
 /// ```

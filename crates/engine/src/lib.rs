@@ -30,7 +30,6 @@ mod template;
 mod versioned;
 
 use futures::future::BoxFuture;
-use hyperion_vault_core::state::ENGINES_SINCE;
 use hyperion_vault_core::target::DatabaseAccount;
 use hyperion_vault_core::time::Timestamp;
 
@@ -69,11 +68,6 @@ pub trait Engine: Send + Sync + 'static {
     /// The name and the one-sentence purpose that users see when they choose an engine.
     fn description(&self) -> (&'static str, &'static str) {
         (self.kind(), "")
-    }
-
-    /// The feature level at which every member has this engine. It cannot be mounted earlier.
-    fn feature_level(&self) -> u32 {
-        ENGINES_SINCE
     }
 
     /// The routes below a mount. The first match applies.

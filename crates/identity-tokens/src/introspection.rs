@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 use crate::config::Config;
 use crate::discovery::{bare, verification_keys};
 use crate::template::CLAIMS_BYTES_MAX;
-use crate::{FEATURE_LEVEL, unix_seconds};
+use crate::unix_seconds;
 
 /// More than the longest token that a role can issue.
 const TOKEN_BYTES_MAX: usize = 2 * CLAIMS_BYTES_MAX;
@@ -23,9 +23,9 @@ const MALFORMED: &str = "error parsing token: it is not a signed JWT";
 inputs! {
     pub(crate) struct Question {
         /// The identity token.
-        token: WriteOnly => required not_credential shown_as(Encoded) since(FEATURE_LEVEL),
+        token: WriteOnly => required not_credential shown_as(Encoded),
         /// If set, the token must have this audience.
-        client_id: String => common since(FEATURE_LEVEL),
+        client_id: String => common,
     }
 }
 

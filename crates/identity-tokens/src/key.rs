@@ -9,7 +9,6 @@ use hyperion_vault_engine::{EngineError, Host, OnRestore, Revision, Span, Table,
 use hyperion_vault_transit::jws::{self, ALGORITHMS, PrivateKey};
 use serde::{Deserialize, Serialize};
 
-use crate::FEATURE_LEVEL;
 use crate::published::{Version, publish, withdraw};
 
 /// A [`Key`] by name. Its deadline is the next rotation. A restore keeps it, so that no replaced version signs again.
@@ -23,13 +22,13 @@ inputs! {
     #[serde(default)]
     pub(crate) struct Settings {
         /// Most verifiers accept RS256. A change takes effect at the next rotation.
-        algorithm: String = "RS256" => common one_of(ALGORITHMS) since(FEATURE_LEVEL),
+        algorithm: String = "RS256" => common one_of(ALGORITHMS),
         /// How long each version signs. At least one minute.
-        rotation_period: Span = "24h" => common since(FEATURE_LEVEL) kept_by_null,
+        rotation_period: Span = "24h" => common kept_by_null,
         /// How long a version stays published after it was replaced. At most ten rotation periods.
-        verification_ttl: Span = "24h" => common since(FEATURE_LEVEL) kept_by_null,
+        verification_ttl: Span = "24h" => common kept_by_null,
         /// The client IDs of the roles that may sign with this key, or * for all. If empty, none may.
-        allowed_client_ids: Vec<String> => common labeled("Allowed client IDs") since(FEATURE_LEVEL),
+        allowed_client_ids: Vec<String> => common labeled("Allowed client IDs"),
     }
 }
 

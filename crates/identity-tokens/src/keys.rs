@@ -6,7 +6,7 @@ use hyperion_vault_engine::{EngineError, Host, Inputs, Response, Span, Transacti
 
 use crate::key::{KEYS, Key, KeyRows, PRIVATE_KEYS, Settings};
 use crate::roles::{self, Role};
-use crate::{FEATURE_LEVEL, names, published, require};
+use crate::{names, published, require};
 
 /// As in Vault, this key always exists. Its versions are generated when it is first written or a role names it.
 const DEFAULT_KEY: &str = "default";
@@ -29,9 +29,9 @@ const NAMED_ROLES_MAX: usize = 10;
 inputs! {
     pub(crate) struct Rotation {
         /// How long the replaced version stays published, instead of the key's setting. 0 withdraws it at once.
-        verification_ttl: Option<Span> => common since(FEATURE_LEVEL),
+        verification_ttl: Option<Span> => common,
         /// Withdraws every version, including the next, and so ends all tokens of the key. Use it after a leak.
-        withdraw_all: bool => common since(FEATURE_LEVEL),
+        withdraw_all: bool => common,
     }
 }
 

@@ -28,7 +28,6 @@ pub use crate::template::{Context, InvalidTemplate, Template};
 pub const DESCRIPTION: (&str, &str) =
     ("Identity tokens", "Signs tokens that prove to other services who the caller is.");
 
-const FEATURE_LEVEL: u32 = 16;
 /// The folders of Vault's OIDC provider.
 const PROVIDER_FOLDERS: [&str; 4] = ["assignment", "client", "provider", "scope"];
 const NO_PROVIDER: &str = "this vault issues identity tokens, but is not an OIDC provider through which people \
@@ -47,10 +46,6 @@ impl Engine for IdentityTokens {
 
     fn description(&self) -> (&'static str, &'static str) {
         DESCRIPTION
-    }
-
-    fn feature_level(&self) -> u32 {
-        FEATURE_LEVEL
     }
 
     fn routes(&self) -> &'static [Route] {

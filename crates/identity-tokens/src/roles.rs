@@ -10,7 +10,7 @@ use hyperion_vault_engine::{
 use serde::{Deserialize, Serialize};
 
 use crate::template::Template;
-use crate::{FEATURE_LEVEL, keys, names, require};
+use crate::{keys, names, require};
 
 /// A [`Role`] by name.
 pub(crate) const ROLES: Table =
@@ -26,13 +26,13 @@ inputs! {
     #[serde(default)]
     pub(crate) struct Role {
         /// The key that signs the tokens. It must allow the client ID.
-        key: String => required since(FEATURE_LEVEL),
+        key: String => required,
         /// The audience (aud) of the tokens. If empty, a random one is generated.
-        client_id: String => common since(FEATURE_LEVEL),
+        client_id: String => common,
         /// How long a token is valid. At most the verification_ttl of the key.
-        ttl: Span = "24h" => common since(FEATURE_LEVEL),
+        ttl: Span = "24h" => common,
         /// Additional claims: a JSON object, or its base64, in which a placeholder can stand for a value.
-        template: String => common shown_as(Lines) since(FEATURE_LEVEL) cleared_by_null,
+        template: String => common shown_as(Lines) cleared_by_null,
     }
 }
 

@@ -12,21 +12,16 @@ use crate::introspection::{self, Question};
 use crate::key::{KEYS, Settings};
 use crate::keys::{self, Rotation};
 use crate::roles::{self, ROLES, Role};
-use crate::{FEATURE_LEVEL, discovery, token};
+use crate::{discovery, token};
 
 const KEY: Resource = Resource { table: &KEYS, singular: "key", plural: "keys" };
 const ROLE: Resource = Resource { table: &ROLES, singular: "role", plural: "roles" };
 const END_TOKENS: &str = "To end them earlier, block their subject at the services that accept them, or rotate the \
     role's key with withdraw_all=true, which ends everyone's tokens.";
 
-const PAGING: &[Field] = &[
-    Field::find(Field::PAGING, "after").since(FEATURE_LEVEL),
-    Field::find(Field::PAGING, "limit").since(FEATURE_LEVEL),
-];
+const PAGING: &[Field] = &[Field::find(Field::PAGING, "after"), Field::find(Field::PAGING, "limit")];
 const REPEATED_NAME: Field =
-    Field::new("name", Text, "Has no effect. Some clients repeat the name in the path.")
-        .api_only()
-        .since(FEATURE_LEVEL);
+    Field::new("name", Text, "Has no effect. Some clients repeat the name in the path.").api_only();
 const ISSUER: Field = Field::find(Config::FIELDS, "issuer");
 const ISSUED: &[Field] = &[
     Field::new("token", Encoded, "").secret(),

@@ -15,7 +15,7 @@ use crate::frontend::Frontend;
 use crate::pipeline::Pipeline;
 use crate::query::{parse_number, single};
 use crate::route::{Freshness, Route};
-use crate::strategy::{Strategy, ignores_staleness};
+use crate::strategy::{Strategy, ignores_staleness, is_served_below_floor};
 
 /// In a response, the node's applied log index. In a request, the minimum index required.
 pub(crate) const X_VAULT_INDEX: HeaderName = HeaderName::from_static("x-vault-index");
@@ -76,6 +76,7 @@ impl Pipeline {
             parsed => parsed?,
         };
         self.replica.check_prepared().map_err(|reason| AppError::unavailable(reason.clone(), reason))?;
+        self.ensure_floor(route).await?;
         if let Some(index) = index {
             self.replica.wait_applied(index, INDEX_WAIT_MAX).await?;
         }
@@ -99,6 +100,16 @@ impl Pipeline {
         Ok(())
     }
 
+    /// Refuses most routes while the cluster's feature level, as far as this node has applied it, is below the floor.
+    pub(crate) async fn ensure_floor<E>(&self, route: &Route<E>) -> Result<(), AppError> {
+        if self.replica.has_floor()? {
+            return Ok(());
+        }
+        // Boxed, to keep the future of other requests small.
+        Box::pin(self.replica.wait_for_floor()).await?;
+        if is_served_below_floor(route) { Ok(()) } else { self.replica.check_floor() }
+    }
+
     async fn establish_basis(
         &self,
         strategy: Strategy,
@@ -113,7 +124,7 @@ impl Pipeline {
         let token_needs_current =
             self.guard.access.needs_current_state(call.token.as_ref(), allows_chosen)?;
         match strategy {
-            Strategy::Optimistic if !token_needs_current && self.replica.supports_conditions()? => {
+            Strategy::Optimistic if !token_needs_current => {
                 Ok(Basis::Optimistic { settings_revision: meta::settings_revision(&*self.replica.view())? })
             }
             Strategy::Optimistic | Strategy::Barrier => self.replica.barrier().await.map(|()| Basis::Current),

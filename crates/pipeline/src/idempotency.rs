@@ -25,12 +25,11 @@ impl Call {
         self.headers.contains_key(IDEMPOTENCY_KEY)
     }
 
-    /// Authenticates the caller and binds its key to this request. Returns `None` until every member supports keys. The
-    /// body can still be read afterwards.
+    /// Authenticates the caller and binds its key to this request. The body can still be read afterwards.
     ///
     /// # Errors
     /// [`RequestError`] for an invalid token, key or body.
-    pub async fn idempotency_key(&mut self) -> Result<Option<IdempotencyKey>, RequestError> {
+    pub async fn idempotency_key(&mut self) -> Result<IdempotencyKey, RequestError> {
         self.principal()?;
         self.buffers_body = true;
         let body = self.bytes().await?;

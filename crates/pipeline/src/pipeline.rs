@@ -203,8 +203,12 @@ impl Pipeline {
     ) -> Result<&'static Route<F::Endpoint>, RequestError> {
         let Some(matched) = frontend.reroute(call.method.as_str(), call.target())? else { return Ok(first) };
         let route = call.set_route(matched);
-        if !std::ptr::eq(route, first) && request::basis() != Some(Basis::Current) {
-            self.ensure_freshness(frontend, route, call).await?;
+        if !std::ptr::eq(route, first) {
+            if request::basis() == Some(Basis::Current) {
+                self.ensure_floor(route).await?;
+            } else {
+                self.ensure_freshness(frontend, route, call).await?;
+            }
         }
         Ok(route)
     }
@@ -270,7 +274,7 @@ impl Pipeline {
         headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
         // Read after the handler has finished, so that the index covers everything in the response.
         headers.insert(X_VAULT_INDEX, HeaderValue::from(self.replica.applied_index()));
-        if self.replica.supports_conditions() == Ok(true) {
+        if self.replica.has_floor() == Ok(true) {
             idempotency::advertise(headers);
         }
         if let Ok(value) = HeaderValue::from_str(request_id) {

@@ -78,6 +78,25 @@ pub(crate) fn ignores_staleness<E>(route: &Route<E>) -> bool {
     reports_status(route) || route.freshness == Freshness::Published
 }
 
+/// Whether an admin needs the route to log in, to find the members that hold the feature level back, or to remove them.
+pub(crate) fn is_served_below_floor<E>(route: &Route<E>) -> bool {
+    reports_status(route)
+        || matches!(
+            route.action,
+            Action::LogIn
+                | Action::SessionBegin
+                | Action::SessionEnd
+                | Action::SessionApprove
+                | Action::SessionRedeem
+                | Action::TokenRead
+                | Action::TokenRevoke
+                | Action::ClusterAddNode
+                | Action::ClusterPromoteNode
+                | Action::ClusterRemoveNode
+                | Action::ClusterStepDown
+        )
+}
+
 /// Whether an operator needs the route to find out why a node is behind.
 fn reports_status<E>(route: &Route<E>) -> bool {
     route.is_probe() || route.action == Action::ProblemList || Strategy::of(route) == Strategy::Diagnostic

@@ -54,7 +54,6 @@ pub use crate::parsers::is_recognized;
 pub use crate::routes::ROUTES;
 
 pub const DESCRIPTION: (&str, &str) = ("PKI", "Issues and revokes X.509 certificates, also through ACME.");
-const FEATURE_LEVEL: u32 = 14;
 
 pub struct Pki {
     cache: Cache,
@@ -87,10 +86,6 @@ impl Engine for Pki {
 
     fn description(&self) -> (&'static str, &'static str) {
         DESCRIPTION
-    }
-
-    fn feature_level(&self) -> u32 {
-        FEATURE_LEVEL
     }
 
     fn routes(&self) -> &'static [Route] {

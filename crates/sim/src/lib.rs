@@ -10,6 +10,7 @@
 //! sick_node  scenarios in which nodes have a slow or hung disk, are starved, cut off or removed
 //! scenario   what those three observe
 //! slow_links scenarios that time writes and catch-up under lasting latency and limited bandwidth
+//! upgrade    a scenario in which the nodes move from the previous release's feature level to the newest
 //! run        the phases of one run
 //! faults     which faults are injected, and when
 //! workload   clients, and the history of their requests
@@ -31,5 +32,6 @@ mod scenario;
 mod sick_node;
 mod slow_links;
 mod tests;
+mod upgrade;
 mod workload;
 mod world;

@@ -30,7 +30,6 @@ pub use public_key::PublicKey;
 pub use routes::ROUTES;
 
 pub const DESCRIPTION: (&str, &str) = ("SSH", "Signs and revokes SSH certificates for users and hosts.");
-const FEATURE_LEVEL: u32 = 14;
 const NAME_BYTES_MAX: usize = 128;
 
 pub struct Ssh;
@@ -42,10 +41,6 @@ impl Engine for Ssh {
 
     fn description(&self) -> (&'static str, &'static str) {
         DESCRIPTION
-    }
-
-    fn feature_level(&self) -> u32 {
-        FEATURE_LEVEL
     }
 
     fn routes(&self) -> &'static [Route] {

@@ -26,8 +26,6 @@ pub const DESCRIPTION: (&str, &str) =
 pub use barcode::{draw as qr_png, modules as qr_modules};
 pub use generator::Generator;
 
-const FEATURE_LEVEL: u32 = 14;
-
 pub struct Totp;
 
 impl Engine for Totp {
@@ -37,10 +35,6 @@ impl Engine for Totp {
 
     fn description(&self) -> (&'static str, &'static str) {
         DESCRIPTION
-    }
-
-    fn feature_level(&self) -> u32 {
-        FEATURE_LEVEL
     }
 
     fn routes(&self) -> &'static [Route] {

@@ -13,9 +13,7 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthName, SettingKind, TokenSettings};
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::project_credential::CredentialRow;
-use hyperion_vault_core::project_preview::{
-    PREVIEW_LIFETIME_DEFAULT, PREVIEW_LIFETIME_MAX, PREVIEWS_LEVEL, PREVIEWS_SINCE,
-};
+use hyperion_vault_core::project_preview::{PREVIEW_LIFETIME_DEFAULT, PREVIEW_LIFETIME_MAX, PREVIEWS_LEVEL};
 use hyperion_vault_core::setup::{PREVIEW_TTL, PULL_REQUESTS};
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::time::Seconds;
@@ -56,9 +54,6 @@ impl Owners {
         let mount = auth_name(answers.get("path"))?;
         audit.set_name(&format!("{mount}/{name}"));
         audit.set_supplied([audited_level(permit, new.environment, new.level)]);
-        if lifetime.is_some() {
-            self.replica.require_level(PREVIEWS_SINCE).await?;
-        }
         let plan = |view: &View| {
             let kind = self.role_kind(provider, &mount)?;
             let row = CredentialRow::LoginRole { mount: mount.clone(), kind, name: name.clone() };

@@ -1,9 +1,7 @@
 //! The types that callers pass to the use cases of projects, and the summaries and reports that they get back.
 
-use hyperion_vault_core::access_request::REQUESTS_SINCE;
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
-use hyperion_vault_core::project::{EnvironmentId, LAYERS_SINCE, PROJECT_SETTINGS_SINCE, PROJECTS_SINCE};
-use hyperion_vault_core::state::SAFE_DEFAULTS_SINCE;
+use hyperion_vault_core::project::EnvironmentId;
 use zeroize::Zeroizing;
 
 /// A project, as far as the caller may see it.
@@ -159,21 +157,6 @@ pub enum Change {
     Layers(LayersChange),
     Settings(SettingsChange),
     RequestRule(super::RuleChange),
-}
-
-impl Change {
-    /// The feature level that the change needs.
-    pub(super) fn level(&self) -> u32 {
-        match self {
-            Change::Put(_) | Change::Rename { .. } | Change::Delete { .. } | Change::Owners(_) => {
-                PROJECTS_SINCE
-            }
-            Change::Undelete { .. } => SAFE_DEFAULTS_SINCE,
-            Change::Layers(_) => LAYERS_SINCE,
-            Change::Settings(_) => PROJECT_SETTINGS_SINCE,
-            Change::RequestRule(_) => REQUESTS_SINCE,
-        }
-    }
 }
 
 /// What a change did, or would do.

@@ -12,7 +12,7 @@ use hyperion_vault_core::state::table::identities::UniqueKey;
 use super::folder::{self, Child};
 use super::holders::shown_login;
 use super::plan::parse_environment;
-use super::{EnvironmentSummary, OwnerSummary, ProjectSummary, Projects, environment_ids};
+use super::{EnvironmentSummary, OwnerSummary, ProjectSummary, Projects};
 
 impl Projects {
     /// Returns the projects of all mounts that the caller manages, or in which it can see an environment.
@@ -136,7 +136,7 @@ fn without_owners(
                 .map(|it| Projects::layers_of(view, it, &project.reach(it, all).map_err(AppError::internal)?))
                 .transpose()?;
             environments.push(EnvironmentSummary {
-                id: recorded.map(|it| environment_ids::shown(view, project, it)).transpose()?.flatten(),
+                id: recorded.map(|it| project.id_of(it)),
                 name: name.to_owned(),
                 path: path.to_string(),
                 is_folder,

@@ -18,8 +18,7 @@ use hyperion_vault_audit::{Action, AuditContext, AuditLog, Completion, Hash, Hea
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::state::command::AnchorAuditHead;
 use hyperion_vault_core::state::table::audit_heads::{self, AnchoredHead};
-use hyperion_vault_core::state::table::meta;
-use hyperion_vault_core::state::{ANCHORS_SINCE, Command, Outcome as Applied};
+use hyperion_vault_core::state::{Command, Outcome as Applied};
 use hyperion_vault_telemetry::request_id::RequestIds;
 
 /// Retry interval while anchoring is unsupported or failing.
@@ -176,17 +175,6 @@ impl AuditAnchor {
     }
 
     async fn anchor_and_reschedule(&self) {
-        match self.supports_anchors() {
-            Ok(true) => {}
-            Ok(false) => {
-                // Without anchors, old records need not be retained for verification.
-                self.audit_log.release(self.audit_log.kept_from());
-                return self.due.due_after(NOT_READY_INTERVAL);
-            }
-            Err(error) => {
-                tracing::warn!(detail = error.detail(), "failed to read the feature level: {error}")
-            }
-        }
         // Anchoring needs a leader, which a node that has just started may not know yet.
         match report_readiness("failed to anchor the audit log", self.anchor().await) {
             Some(()) => self.due.succeeded(),
@@ -199,10 +187,6 @@ impl AuditAnchor {
     fn is_urgent(&self) -> bool {
         self.audit_log.awaits_release()
             || self.audit_log.stats().breaks > self.anchored_breaks.load(Ordering::Relaxed)
-    }
-
-    fn supports_anchors(&self) -> Result<bool, AppError> {
-        Ok(meta::feature_level(&*self.replica.view())? >= ANCHORS_SINCE)
     }
 }
 

@@ -12,7 +12,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Job, RunsOn, report};
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject};
 use hyperion_vault_audit::{AuditContext, AuditLog, DeviceFault};
-use hyperion_vault_core::audit_device::{AUDIT_DEVICES_SINCE, AuditDevice, DeviceRequest, Sink};
+use hyperion_vault_core::audit_device::{AuditDevice, DeviceRequest, Sink};
 use hyperion_vault_core::auth::{ClusterSetting, SettingKind};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Permit, call};
@@ -60,7 +60,6 @@ impl AuditDevices {
         audit: &mut AuditContext,
     ) -> Result<Vec<String>, AppError> {
         let name = permit.target();
-        self.settings.replica().require_level(AUDIT_DEVICES_SINCE).await?;
         self.check_name_and_limits(name.as_str(), &request)?;
         let (sink, warnings) = match self.usable_sink(&request).await {
             Ok(sink) => (sink, warnings(&request)),
@@ -212,6 +211,10 @@ impl Job for AuditDevices {
 
     fn runs_on(&self) -> RunsOn {
         RunsOn::EveryNode
+    }
+
+    fn runs_below_floor(&self) -> bool {
+        true
     }
 
     fn round(&self) -> BoxFuture<'_, Duration> {

@@ -9,8 +9,7 @@ use hyperion_vault_app::jobs::{Job, RunsOn, report};
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::HealthCommand;
-use hyperion_vault_core::state::table::health::{self, BackupOutcomes, HEALTH_SINCE};
-use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::state::table::health::{self, BackupOutcomes};
 use hyperion_vault_core::time::Timestamp;
 use tokio_util::sync::CancellationToken;
 
@@ -19,11 +18,8 @@ use super::Backups;
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 impl Backups {
-    /// Returns the stored outcomes, or `None` if the cluster's feature level is too low to store them.
-    pub(crate) fn outcomes(&self) -> Result<Option<BackupOutcomes>, AppError> {
-        let view = self.dependencies.replica.view();
-        let are_kept = meta::feature_level(&*view)? >= HEALTH_SINCE;
-        Ok(are_kept.then(|| health::backup_outcomes(&*view)).transpose()?)
+    pub(crate) fn outcomes(&self) -> Result<BackupOutcomes, AppError> {
+        Ok(health::backup_outcomes(&*self.dependencies.replica.view())?)
     }
 
     /// Returns the time of a download from this node that is not among the stored outcomes yet.
@@ -31,13 +27,9 @@ impl Backups {
         *self.unrecorded_download.borrow()
     }
 
-    /// Stores an outcome. Returns `false` if the cluster's feature level is too low for that.
-    pub(crate) async fn record_outcome(&self, command: HealthCommand) -> Result<bool, AppError> {
-        if self.outcomes()?.is_none() {
-            return Ok(false);
-        }
+    pub(crate) async fn record_outcome(&self, command: HealthCommand) -> Result<(), AppError> {
         self.dependencies.replica.propose_recorded(InternalCall, Command::Health(command)).await?;
-        Ok(true)
+        Ok(())
     }
 }
 
@@ -69,7 +61,7 @@ impl DownloadRecorder {
         let next = unrecorded.subscribe().wait_for(Option::is_some).await.ok().and_then(|at| *at);
         let Some(at) = next else { return RETRY_PAUSE };
         let recorded = self.backups.record_outcome(HealthCommand::RecordDownload(at)).await;
-        if report("failed to record a backup", recorded) != Some(true) {
+        if report("failed to record a backup", recorded).is_none() {
             return RETRY_PAUSE;
         }
         unrecorded.send_modify(|latest| *latest = latest.filter(|latest| *latest != at));

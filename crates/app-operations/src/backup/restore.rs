@@ -21,9 +21,7 @@ use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::table::restore::{self, RestoreId};
 use hyperion_vault_core::state::table::timeline::STEP_MS_MAX;
 use hyperion_vault_core::state::table::{engine_state, meta, secrets};
-use hyperion_vault_core::state::{
-    Command, ENGINES_SINCE, EncodeError, Outcome, Refusal, SAFE_DEFAULTS_SINCE, TIMELINE_SINCE,
-};
+use hyperion_vault_core::state::{Command, EncodeError, Outcome, Refusal, SAFE_DEFAULTS_SINCE};
 use hyperion_vault_core::time::Timestamp;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
@@ -46,10 +44,6 @@ use super::{Backups, RestoreRequest, SpooledBackup};
 /// How long to retry each step while the cluster is unavailable.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
-/// A full restore of a backup at this level or later requires the cluster to be at the backup's level. The rows of
-/// engines and auth methods can then have fields that an older member would ignore, and the state machine cannot check
-/// for those.
-const FIELD_LEVELS_SINCE: u32 = 16;
 pub(super) const STAGING: &str = "restoring records";
 /// Number of chunks to read ahead.
 const WAITING_CHUNKS_MAX: usize = 2;
@@ -146,7 +140,6 @@ impl Backups {
     ) -> Result<(CheckedBackup, Vec<RequiredKmsKey>), AppError> {
         let replica = &self.dependencies.replica;
         check_own_admin_role(&*replica.view(), caller)?;
-        replica.require_level(request.begin_command(RestoreId::default()).level()).await?;
         if request.prefix.is_some() {
             replica.require_level(SAFE_DEFAULTS_SINCE).await?;
         }
@@ -156,13 +149,10 @@ impl Backups {
         let checked = check(file, self, request, now).await?;
         self.refuse_other_cluster(&checked, request)?;
         self.refuse_other_environment(&checked.environments, self.is_own(&checked.verified)?)?;
-        if self.pauses_engines(&checked)? {
-            replica.require_level(ENGINES_SINCE).await?;
-        }
         self.refuse_pause_of_own_work(&checked, request).await?;
-        let level = checked.verified.header.feature_level;
-        if request.prefix.is_none() && level >= FIELD_LEVELS_SINCE {
-            replica.require_level(level).await?;
+        if request.prefix.is_none() {
+            // The rows of engines and auth methods are opaque, and can have fields that an older member would ignore.
+            replica.require_level(checked.verified.header.feature_level).await?;
         }
         if !request.overrides.unreadable {
             checked.readability.refuse_unreadable()?;
@@ -351,7 +341,7 @@ impl Backups {
     pub(super) async fn rewind_staged(&self, id: RestoreId, taken_at: Timestamp) -> Result<(), AppError> {
         let replica = &self.dependencies.replica;
         let ahead_ms = taken_at.ms_since(replica.now(&replica.view())?);
-        if ahead_ms > STEP_MS_MAX && meta::feature_level(&*replica.view())? >= TIMELINE_SINCE {
+        if ahead_ms > STEP_MS_MAX {
             tracing::warn!(
                 ahead_secs = ahead_ms / 1_000,
                 "the backup is dated in the future, so it is rewound"

@@ -123,17 +123,16 @@ impl ScheduledBackup {
         // Check the store again if the replicated outcome differs from this process's. Either another leader has used
         // the store since, or the last outcome could not be stored.
         let own = self.next.outcome.lock().clone();
-        if self.backups.outcomes()?.is_some_and(|stored| stored.of_store(&own.location) != Some(&own)) {
+        if self.backups.outcomes()?.of_store(&own.location) != Some(&own) {
             self.next.timer.due_after(Duration::ZERO);
         }
         Ok(now)
     }
 
-    /// Replicates the outcome of this round if it has changed. Returns whether the replicated state now has it.
-    async fn record_outcome(&self, error: Option<&AppError>, now: Timestamp) -> Result<bool, AppError> {
+    /// Replicates the outcome of this round if it has changed.
+    async fn record_outcome(&self, error: Option<&AppError>, now: Timestamp) -> Result<(), AppError> {
         let location = self.store.location();
-        let stored =
-            self.backups.outcomes()?.unwrap_or_default().of_store(&location).cloned().unwrap_or_default();
+        let stored = self.backups.outcomes()?.of_store(&location).cloned().unwrap_or_default();
         let since = stored.failure.as_ref().map_or(now, |(since, _)| now.min(*since));
         let outcome = StoreOutcome {
             location,
@@ -141,7 +140,10 @@ impl ScheduledBackup {
             failure: error.map(|error| (since, error.cause().chars().take(CAUSE_CHARS_MAX).collect())),
         };
         self.next.outcome.lock().clone_from(&outcome);
-        Ok(outcome == stored || self.backups.record_outcome(HealthCommand::RecordStore(outcome)).await?)
+        if outcome == stored {
+            return Ok(());
+        }
+        self.backups.record_outcome(HealthCommand::RecordStore(outcome)).await
     }
 
     /// Takes a backup if one is due, and removes expired ones after a scheduled backup. Returns the time until the next
@@ -271,7 +273,7 @@ impl ScheduledBackup {
         let mut is_recorded = false;
         if !is_transient {
             let recorded = self.record_outcome(taken.as_ref().err(), now.at()).await;
-            is_recorded = report("failed to record the outcome of a backup", recorded) == Some(true);
+            is_recorded = report("failed to record the outcome of a backup", recorded).is_some();
         }
         let taken = taken.map_err(|error| self.with_location(&error));
         let next = if is_recorded && taken.is_err() {

@@ -39,6 +39,10 @@ impl Job for KmsProbe {
         RunsOn::EveryNode
     }
 
+    fn runs_below_floor(&self) -> bool {
+        true
+    }
+
     fn round(&self) -> BoxFuture<'_, Duration> {
         Box::pin(async move {
             let Some((finding, cause)) = self.stop.run_until_cancelled(self.probe()).await else {

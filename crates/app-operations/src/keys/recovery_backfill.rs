@@ -89,7 +89,7 @@ impl RecoveryBackfill {
     async fn run_if_needed(&self) -> Result<(), AppError> {
         let view = self.replica.view();
         let coverage = Coverage::of(Some(&self.recovery), &*view)?;
-        let is_needed = coverage.pending() > 0 && self.recovery.is_usable(&*view)?;
+        let is_needed = coverage.pending() > 0 && self.recovery.is_usable();
         drop(view);
         let Some(recipients) = self.recovery.id().filter(|_| is_needed) else { return Ok(()) };
         let pass = Pass {

@@ -12,15 +12,14 @@ use std::time::Duration;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::keys::guard::explained;
 use hyperion_vault_app::keys::master_move::KeyMove;
-use hyperion_vault_app::ports::{ProposeError, View};
+use hyperion_vault_app::ports::View;
 use hyperion_vault_app::progress::{self, WaitLimit};
 use hyperion_vault_app::state::replica::{ChangeError, Replica};
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::policy::AdminPermit;
 use hyperion_vault_core::state::command::BeginRewrap;
-use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::table::rewrap::{self, EndedPass, Pending, Rewrap};
-use hyperion_vault_core::state::{Command, Effect, REWRAP_SINCE, Refusal};
+use hyperion_vault_core::state::{Command, Effect, Refusal};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::wrap::WrapEpoch;
 use hyperion_vault_crypto::EncryptionContext;
@@ -97,7 +96,6 @@ impl RewrapPasses {
 
     /// Like [`RewrapPasses::force`], but returns the number of the pass as soon as it has started.
     pub async fn begin(&self, _: AdminPermit, audit: &mut AuditContext) -> Result<u64, AppError> {
-        self.replica.wait_for_level(REWRAP_SINCE).await?;
         // Check first to avoid an unnecessary KMS call.
         self.replica.check_state(may_begin).await?;
         if let Some(key_move) = &self.key_move {
@@ -214,12 +212,8 @@ pub(crate) async fn probe_current_key_id(keys: &dyn KeyProvider) -> Option<Strin
     Some(generated.ok()?.ok()?.wrapped.key_id)
 }
 
-/// Checks that the cluster supports rewrapping and that no pass is running.
+/// Checks that no pass is running.
 fn may_begin(view: &View) -> Result<(), ChangeError> {
-    let level = meta::feature_level(&**view)?;
-    if level < REWRAP_SINCE {
-        return Err(ProposeError::NotYetSupported { needed: REWRAP_SINCE, level }.into());
-    }
     let is_running = rewrap::get(&**view)?.is_some_and(|rewrap| rewrap.pass.is_some());
     if is_running { Err(Refusal::RewrapRunning.into()) } else { Ok(()) }
 }

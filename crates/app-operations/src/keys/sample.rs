@@ -188,6 +188,10 @@ impl Job for KeySample {
         RunsOn::EveryNode
     }
 
+    fn runs_below_floor(&self) -> bool {
+        true
+    }
+
     fn round(&self) -> BoxFuture<'_, Duration> {
         Box::pin(async move {
             let left = self.state.lock().due_at.saturating_duration_since(Instant::now());

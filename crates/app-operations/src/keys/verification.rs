@@ -20,8 +20,7 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::policy::AdminPermit;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::RequestCompaction;
-use hyperion_vault_core::state::table::compaction::{self, COMPACTION_SINCE};
-use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::state::table::compaction::{self};
 use hyperion_vault_core::wrap::KeyVersion;
 use hyperion_vault_kms::{EncryptionContext, KeyProvider, KeyRing};
 use parking_lot::Mutex;
@@ -79,9 +78,8 @@ impl KeyVerifier {
     ) -> Result<Verification, AppError> {
         let replica = &self.dependencies.replica;
         let unused = self.unused_versions().await?;
-        let is_supported = meta::feature_level(&*replica.view())? >= COMPACTION_SINCE;
         let is_new = !unused.is_subset(&compaction::get(&*replica.view())?.unused);
-        if compact || (is_supported && is_new) {
+        if compact || is_new {
             audit.detail("with compaction");
             replica.change(Command::RequestCompaction(RequestCompaction { unused }), audit).await?;
         } else {

@@ -7,8 +7,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject, date};
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_core::policy::AdminPermit;
-use hyperion_vault_core::state::table::health::{self, BackupOutcomes, HEALTH_SINCE};
-use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::state::table::health::{self, BackupOutcomes};
 use hyperion_vault_core::state::table::timeline::AHEAD_MS_MAX;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use tokio::time::Instant;
@@ -48,10 +47,6 @@ impl Source for BackupProblems {
             // Read before the view. A download that is recorded in between is then seen in at least one of the two.
             let just_downloaded_at = self.backups.unrecorded_download();
             let view = self.replica.view();
-            // Until the upgrade is complete, no outcome is recorded, and a failure is listed as that of a job.
-            if meta::feature_level(&*view)? < HEALTH_SINCE {
-                return Ok(());
-            }
             let mut outcomes = health::backup_outcomes(&*view)?;
             outcomes.downloaded_at = outcomes.downloaded_at.max(just_downloaded_at);
             let present = now.min(self.replica.present_time());

@@ -7,7 +7,6 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::{ClusterStatus, MemberStatus, Membership};
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject};
 use hyperion_vault_cluster::Impairment;
-use hyperion_vault_core::state::table::health::HEALTH_SINCE;
 use hyperion_vault_core::time::Timestamp;
 
 use super::{before, disks, node};
@@ -195,14 +194,8 @@ impl Source for SlowLinks {
 /// Returns what is known of a member that answers heartbeats, but has sent no report.
 pub(super) fn without_report(member: &MemberStatus, error: &str, now: Timestamp) -> Vec<Problem> {
     let id = member.node_id;
-    let (cause, fix) = if member.feature_level.is_some_and(|level| level < HEALTH_SINCE) {
-        (
-            "it runs an older release, which does not report its problems or settings".to_owned(),
-            "Upgrade the node.",
-        )
-    } else {
-        (format!("it did not report its problems: {error}"), "Check the node's log and its load.")
-    };
+    let cause = format!("it did not report its problems: {error}");
+    let fix = "Check the node's log and its load.";
     let mut found = vec![Problem::new(Code::NotChecked, Subject::Node(id), now, cause, fix)];
     if member.lacks_kms() {
         found.push(node::kms_unusable(id, "its log has the cause", now));

@@ -37,6 +37,10 @@ impl Job for ProblemMonitor {
         RunsOn::EveryNode
     }
 
+    fn runs_below_floor(&self) -> bool {
+        true
+    }
+
     fn round(&self) -> BoxFuture<'_, Duration> {
         Box::pin(async move {
             if !self.problems.has_started() && self.created_at.elapsed() < INTERVAL {

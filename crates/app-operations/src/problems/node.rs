@@ -97,7 +97,8 @@ impl NodeProblems {
 
     fn startup(&self, now: Timestamp) -> Option<Problem> {
         let reason = self.grants.fault().or_else(|| self.replica.check_prepared().err()).or_else(|| {
-            Some(self.grants.ensure_ready().and_then(|()| self.grants.check_current()).err()?.to_string())
+            let usable = self.grants.ensure_ready().and_then(|()| self.grants.check_current());
+            Some(usable.and_then(|()| self.replica.check_floor()).err()?.to_string())
         })?;
         Some(self.problem(Code::NodeImpaired, now, format!("the node is not ready: {reason}"), IMPAIRED_FIX))
     }

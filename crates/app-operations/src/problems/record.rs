@@ -9,8 +9,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::{Code, Problem, Scope, Subject};
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::state::command::HealthCommand;
-use hyperion_vault_core::state::table::health::{self, OPEN_PROBLEMS_SINCE, ProblemRecord};
-use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::state::table::health::{self, ProblemRecord};
 use hyperion_vault_core::state::{Command, Rows};
 use hyperion_vault_core::time::Timestamp;
 use parking_lot::Mutex;
@@ -28,11 +27,6 @@ const PER_CODE_MAX: usize = 512;
 impl Problems {
     pub(super) fn can_read_records(&self) -> bool {
         self.has_started() && !self.replica.awaits_keys()
-    }
-
-    /// Whether the cluster's feature level allows these records.
-    pub(super) fn keeps_records(&self) -> bool {
-        meta::feature_level(&*self.replica.view()).is_ok_and(|level| level >= OPEN_PROBLEMS_SINCE)
     }
 
     /// Returns the recorded problems of a node, or with `None` those of the leaders.
@@ -86,7 +80,7 @@ impl Problems {
     async fn record(&self, leads: bool) -> Result<(), AppError> {
         let status = self.membership.status();
         // Not `committing`, which is false on an impaired follower although its leader commits.
-        if !(status.quorum && self.can_read_records() && self.keeps_records()) {
+        if !(status.quorum && self.can_read_records()) {
             return Ok(());
         }
         self.load_records(leads)?;

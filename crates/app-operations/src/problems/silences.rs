@@ -9,7 +9,7 @@ use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::redact::mask_credentials;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::HealthCommand;
-use hyperion_vault_core::state::table::health::{self, HEALTH_SINCE};
+use hyperion_vault_core::state::table::health::{self};
 use hyperion_vault_core::time::Seconds;
 
 use super::{Problems, Silence};
@@ -58,7 +58,6 @@ impl Problems {
         let subject = new.subject.as_deref().map(|subject| as_listed(new.code, subject));
         describe(new.code, subject.as_deref(), audit);
         audit.detail(if new.duration.is_some() { "silenced" } else { "accepted" });
-        self.replica.require_level(HEALTH_SINCE).await?;
         let now = self.replica.now(&self.replica.view())?;
         let silence = Silence {
             code: new.code.to_string(),

@@ -100,9 +100,6 @@ impl QuotaUpkeep {
     }
 
     async fn step(&self, pass: &mut Pass) -> Result<(), AppError> {
-        if !holdings::are_kept(&*self.replica.view())? {
-            return Ok(());
-        }
         let quotas = holdings::storable(&*self.replica.view(), self.quotas)?;
         if holdings::quotas(&*self.replica.view())? != quotas {
             self.propose(UsageCommand::SetQuotas(quotas)).await?;

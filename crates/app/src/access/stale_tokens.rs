@@ -6,9 +6,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
+use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::RemoveStaleTokens;
-use hyperion_vault_core::state::table::meta;
-use hyperion_vault_core::state::{Command, KNOWN_TOKENS_SINCE};
 use hyperion_vault_core::time::Seconds;
 
 use crate::access::tokens::stale_for;
@@ -33,9 +32,6 @@ impl StaleTokens {
 
     async fn remove(&self) -> Result<(), AppError> {
         let view = self.replica.view();
-        if meta::feature_level(&*view)? < KNOWN_TOKENS_SINCE {
-            return Ok(());
-        }
         let now = self.replica.settled_time()?;
         let found = tokio::task::spawn_blocking(move || stale_for(&view, now, RETENTION)).await;
         let stale = found.map_err(AppError::internal)??;

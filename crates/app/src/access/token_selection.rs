@@ -6,15 +6,14 @@ use std::sync::Arc;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
 use hyperion_vault_core::service_token::{Accessor, TokenParent};
-use hyperion_vault_core::state::command::RevokeServiceToken;
 use hyperion_vault_core::state::held::Item;
-use hyperion_vault_core::state::table::{leases, meta};
+use hyperion_vault_core::state::service_token_live;
+use hyperion_vault_core::state::table::leases;
 use hyperion_vault_core::state::token_index::{TokenGroup, TokenGroups, TokenProfile};
-use hyperion_vault_core::state::{Command, OWNERS_SINCE, Refusal, service_token_live};
 
 use crate::error::AppError;
 use crate::limits::removal;
-use crate::state::replica::{ChangeError, Replica};
+use crate::state::replica::Replica;
 
 /// Unexpired tokens that meet a condition, and their descendants.
 #[derive(Default)]
@@ -66,23 +65,9 @@ impl TokenSelection {
     }
 
     pub async fn revoke(&self, replica: &Arc<Replica>, audit: &mut AuditContext) -> Result<(), AppError> {
-        let has_batches = meta::feature_level(&*replica.view())? >= OWNERS_SINCE;
-        if has_batches {
-            for batch in self.accessors.chunks(COMMAND_ITEMS_MAX) {
-                let items: Vec<_> = batch.iter().copied().map(Item::Token).collect();
-                removal::remove(replica, &items, audit).await?;
-            }
-            return Ok(());
-        }
-        for &accessor in &self.accessors {
-            let _lock = replica.lock_grants().await;
-            audit.continue_change();
-            match replica.change(Command::RevokeServiceToken(RevokeServiceToken::new(accessor)), audit).await
-            {
-                // A child token ends with its parent.
-                Ok(_) | Err(ChangeError::Refused(Refusal::TokenNotFound)) => {}
-                Err(other) => return Err(other.into()),
-            }
+        for batch in self.accessors.chunks(COMMAND_ITEMS_MAX) {
+            let items: Vec<_> = batch.iter().copied().map(Item::Token).collect();
+            removal::remove(replica, &items, audit).await?;
         }
         Ok(())
     }

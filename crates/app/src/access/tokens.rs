@@ -17,12 +17,10 @@ use hyperion_vault_core::policy::AdminPermit;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::redact::TOKEN_PREFIX;
 use hyperion_vault_core::service_token::Accessor;
-use hyperion_vault_core::state::command::{
-    IssueMarkedToken, IssueToken, RemoveStaleTokens, RevokeServiceToken, RevokeToken,
-};
-use hyperion_vault_core::state::table::ended_tokens::{self, ENDED_TOKENS_SINCE};
-use hyperion_vault_core::state::table::{meta, policies, service_tokens, tokens};
-use hyperion_vault_core::state::{Command, KNOWN_TOKENS_SINCE, Refusal, StateFault};
+use hyperion_vault_core::state::command::{IssueToken, RemoveStaleTokens, RevokeServiceToken, RevokeToken};
+use hyperion_vault_core::state::table::ended_tokens;
+use hyperion_vault_core::state::table::{policies, service_tokens, tokens};
+use hyperion_vault_core::state::{Command, Refusal, StateFault};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::{Token, TokenFingerprint};
 use hyperion_vault_core::token_limits::LimitError;
@@ -114,11 +112,10 @@ impl Tokens {
         let view = self.replica.view();
         check_no_use_limit(&view, &permit)?;
         let (command, token) = self.prepare(InternalCall, &view, new)?;
-        let can_make_room = meta::feature_level(&*view)? >= KNOWN_TOKENS_SINCE;
         drop(view);
         let _lock = self.replica.lock_grants().await;
         let mut issued = self.replica.change(command.clone(), audit).await;
-        if matches!(issued, Err(ChangeError::Refused(Refusal::TooManyTokens))) && can_make_room {
+        if matches!(issued, Err(ChangeError::Refused(Refusal::TooManyTokens))) {
             self.make_room(InternalCall).await?;
             issued = self.replica.change(command, audit).await;
         }
@@ -139,10 +136,7 @@ impl Tokens {
         new: NewToken,
     ) -> Result<(Command, Zeroizing<String>), AppError> {
         let now = self.replica.now(view)?;
-        // Members of these levels wait for the row of a new token only if it has a mark.
-        let marks = (KNOWN_TOKENS_SINCE..ENDED_TOKENS_SINCE).contains(&meta::feature_level(&**view)?);
-        let random = self.envelopes.generate();
-        let token = if marks { marked_token(&self.grants, &random)? } else { prefixed(&random) };
+        let token = prefixed(&self.envelopes.generate());
         let mut issue = IssueToken {
             name: new.name,
             permissions: new.permissions,
@@ -152,11 +146,7 @@ impl Tokens {
             mac: None,
         };
         issue.mac = Some(self.grants.mac(&issue.mac_input())?);
-        let command = match marks {
-            true => Command::IssueMarkedToken(IssueMarkedToken { issue }),
-            false => Command::IssueToken(issue),
-        };
-        Ok((command, token))
+        Ok((Command::IssueToken(issue), token))
     }
 
     /// A misspelled policy would silently lose its `deny` rules.

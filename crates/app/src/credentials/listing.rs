@@ -2,10 +2,8 @@
 
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::command::CredentialStep;
-use hyperion_vault_core::state::table::credential_checks::{
-    self, CREDENTIAL_CHECKS_SINCE, Coverage, CredentialId,
-};
-use hyperion_vault_core::state::table::{meta, secrets};
+use hyperion_vault_core::state::table::credential_checks::{self, Coverage, CredentialId};
+use hyperion_vault_core::state::table::secrets;
 
 use super::RestoredCredentials;
 use crate::error::AppError;
@@ -15,7 +13,7 @@ use crate::state::scan::Scan;
 const COMMAND_IDS_MAX: usize = 128;
 
 pub(super) enum Listing {
-    /// There is nothing to list, or the feature level does not allow it yet.
+    /// There is nothing to list.
     Done,
     /// The vault was never restored. Its lineage is recorded, so that a recovery shows.
     First(Coverage),
@@ -25,8 +23,7 @@ pub(super) enum Listing {
 impl RestoredCredentials {
     pub(super) fn listing(&self) -> Result<Listing, AppError> {
         let view = self.replica.view();
-        let is_supported = meta::feature_level(&*view)? >= CREDENTIAL_CHECKS_SINCE;
-        let Some(lineage) = self.replica.lineage().filter(|_| is_supported) else { return Ok(Listing::Done) };
+        let Some(lineage) = self.replica.lineage() else { return Ok(Listing::Done) };
         let present = Coverage { lineage, restore: credential_checks::last_restore(&*view)? };
         Ok(match credential_checks::coverage(&*view)? {
             Some(covered) if covered == present => Listing::Done,

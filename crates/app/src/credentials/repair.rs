@@ -9,7 +9,7 @@ use hyperion_vault_audit::{AccessEffect, Action, AuditContext, Outcome};
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::policy::{Operation, Principal};
 use hyperion_vault_core::state::command::CredentialStep;
-use hyperion_vault_core::state::table::credential_checks::{CREDENTIAL_CHECKS_SINCE, CredentialId};
+use hyperion_vault_core::state::table::credential_checks::CredentialId;
 use hyperion_vault_engine::{CallOutcome, Verdict};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -79,7 +79,6 @@ impl RestoredCredentials {
         if let Some(pause) = self.engines.pause()? {
             return Err(pause.refusal("repairs, like all calls to databases and AWS,"));
         }
-        self.replica.require_level(CREDENTIAL_CHECKS_SINCE).await?;
         audit.record_before_change().await?;
         self.list_if_due().await?;
         let (lanes, mut repairs) = self.select(path.unwrap_or("/")).await?;

@@ -47,7 +47,6 @@ impl Engines {
         audit: &mut AuditContext,
     ) -> Result<EngineMount, AppError> {
         let fixed = FixedMount::of_kind(mount.kind).ok_or(NO_SUCH_MOUNT)?;
-        self.replica.require_level(self.of_kind(fixed.kind).ok_or(NO_SUCH_MOUNT)?.feature_level()).await?;
         let created = self.store.create_fixed(&self.secret_mounts, fixed, audit).await;
         // If a concurrent request was first, its mount serves this one too.
         self.mounted_at(fixed.path)?.ok_or_else(|| created.err().unwrap_or(NO_SUCH_MOUNT))

@@ -13,7 +13,7 @@ use hyperion_vault_core::policy::{Placeholder, Principal};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::command::{RowCharge, RowPurpose};
 use hyperion_vault_core::state::owners;
-use hyperion_vault_core::state::table::{holdings, meta, restore};
+use hyperion_vault_core::state::table::restore;
 use hyperion_vault_core::target::DatabaseAccount;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::{
@@ -167,8 +167,8 @@ impl<'a> MountHost<'a> {
         Ok(step.is_some())
     }
 
-    /// Returns the route's claim on a nearly full disk, if every member understands one.
-    fn purpose(&self) -> Result<Option<RowPurpose>, AppError> {
+    /// Returns the route's claim on a nearly full disk.
+    fn purpose(&self) -> Option<RowPurpose> {
         let is_authority = self.engine.authority().is_some();
         let purpose = match self.request {
             Some(request) if request.route.only_removes && is_authority => RowPurpose::Revocation,
@@ -176,9 +176,9 @@ impl<'a> MountHost<'a> {
             Some(request) if request.route.is_upkeep => RowPurpose::Upkeep,
             // Offboarding and the publication of revocations run outside requests.
             None if is_authority => RowPurpose::Revocation,
-            _ => return Ok(None),
+            _ => return None,
         };
-        Ok((meta::feature_level(&*self.view())? >= RowPurpose::SINCE).then_some(purpose))
+        Some(purpose)
     }
 
     /// Returns whose quota counts the request's new leases and certificates. No quota may block a revocation, and ACME,
@@ -187,9 +187,6 @@ impl<'a> MountHost<'a> {
         let view = self.view();
         let may_add = self.request.is_some_and(|request| !request.route.only_removes);
         let Some(caller) = self.caller().filter(|_| may_add) else { return Ok(None) };
-        if !holdings::are_kept_for_records(&*view)? {
-            return Ok(None);
-        }
         let token = &caller.fingerprint;
         let owner = request::owner_from(|| {
             self.engines.owners.record(*token.as_bytes(), &view, |rows| owners::for_fingerprint(rows, token))
@@ -228,7 +225,7 @@ impl<'a> MountHost<'a> {
         charge: Option<RowCharge>,
     ) -> Result<Revision, CommitError> {
         let is_upsert = self.check_transaction(&transaction)?;
-        let mut rows = self.rows.clone().for_purpose(self.purpose()?).charging(charge);
+        let mut rows = self.rows.clone().for_purpose(self.purpose()).charging(charge);
         // Later transactions record what the first one started, even if the mount has moved since.
         if self.request.is_some() && !self.has_committed() {
             rows = rows.at_path(match FixedMount::containing(&self.info.path) {

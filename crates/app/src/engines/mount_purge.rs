@@ -15,7 +15,7 @@ use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
 use hyperion_vault_core::mount::MountId;
 use hyperion_vault_core::state::command::{EngineCommand, PurgeMount, ReleaseLeases};
 use hyperion_vault_core::state::table::restore::{self, RestoreId};
-use hyperion_vault_core::state::table::{kv_mounts, leases, meta, secrets};
+use hyperion_vault_core::state::table::{kv_mounts, leases, secrets};
 use hyperion_vault_core::state::{Command, find_live_bearer};
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_telemetry::request_id::RequestIds;
@@ -198,9 +198,7 @@ impl MountPurge {
             return Ok(false);
         }
         let command = PurgeMount { id, kept_tables: self.kept_tables(id, progress).await? };
-        let awaits_upgrade = command.kept_tables.is_some()
-            && meta::feature_level(&*self.replica.view())? < PurgeMount::KEEPS_SINCE;
-        if awaits_upgrade || command.is_finished(&*self.replica.view())? {
+        if command.is_finished(&*self.replica.view())? {
             return Ok(false);
         }
         let log = Arc::clone(&self.audit_log);

@@ -16,8 +16,8 @@ use hyperion_vault_core::engine_row::LEASE_TABLE;
 use hyperion_vault_core::mount::FixedMount;
 use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::{EnableEngine, EngineCommand, PutClusterSetting, SetEnginePause};
-use hyperion_vault_core::state::{Command, ENGINES_SINCE};
 use hyperion_vault_engine::{OnRestore, Table};
 
 pub use commit::{CommitError, LeaseChange, LeaseStep};
@@ -78,7 +78,6 @@ impl EngineStore {
         (id, mount): ([u8; 16], PutClusterSetting),
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        self.replica.require_level(ENGINES_SINCE).await?;
         let key = MountKey::create(
             &self.replica.view(),
             &self.envelopes,

@@ -43,6 +43,7 @@ impl Unavailability {
         match self {
             Unavailability::DiskFull | Unavailability::AuditDiskFull => ErrorCode::DiskFull,
             Unavailability::Quorum => ErrorCode::NoQuorum,
+            Unavailability::Members => ErrorCode::MembersAwaited,
             Unavailability::Kms => ErrorCode::KmsUnavailable,
             Unavailability::Interrupted => ErrorCode::Unconfirmed,
             Unavailability::MemoryExhausted | Unavailability::ConnectionLimit | Unavailability::Other => {

@@ -47,6 +47,11 @@ pub trait Job: Send + Sync + 'static {
 
     fn runs_on(&self) -> RunsOn;
 
+    /// Whether the job also runs below the floor of feature levels, because logins or status reports depend on it.
+    fn runs_below_floor(&self) -> bool {
+        false
+    }
+
     /// Performs any due work and returns the delay until the next round. Pass the result of each attempt to `report`,
     /// which logs and counts failures.
     fn round(&self) -> BoxFuture<'_, Duration>;
@@ -171,8 +176,11 @@ impl JobTimer {
         job.runs_on() == RunsOn::EveryNode || self.replica.is_leader()
     }
 
-    /// For a leader's job, waits until this node is the leader.
+    /// Waits for the floor of feature levels and, for a leader's job, until this node is the leader.
     async fn until_eligible(&mut self, job: &dyn Job) {
+        while !job.runs_below_floor() && self.replica.has_floor() != Ok(true) {
+            sleep(AGENDA_PAUSE).await;
+        }
         while !self.is_eligible(job) {
             failures::forget();
             self.until_progress().await;

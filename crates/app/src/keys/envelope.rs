@@ -156,9 +156,7 @@ impl Envelopes {
         };
         // If no copy can be made yet, the backfill adds it later.
         let recovery = match &self.recovery {
-            Some(keys) if keys.is_usable(&**view)? => {
-                Some(Box::new(keys.copy(&data_key.plaintext, &context)?))
-            }
+            Some(keys) if keys.is_usable() => Some(Box::new(keys.copy(&data_key.plaintext, &context)?)),
             _ => None,
         };
         let mut nonce = [0; NONCE_BYTES];

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use hyperion_vault_core::state::table::{meta, wraps};
-use hyperion_vault_core::state::{RECOVERY_SINCE, Rows, StateFault};
+use hyperion_vault_core::state::{Rows, StateFault};
 use hyperion_vault_core::wrap::{RecipientsId, RecoveryCopy};
 use hyperion_vault_crypto::{DataKey, EncryptionContext, IntegrityKey, recipients_id, recovery_plaintext};
 use hyperion_vault_kms::Recipients;
@@ -50,9 +50,10 @@ impl RecoveryKeys {
         recipients_id(&canonical, integrity_key)
     }
 
-    /// Whether copies can be made and every member can store them.
-    pub fn is_usable(&self, rows: &dyn Rows) -> Result<bool, StateFault> {
-        Ok(self.grants.key().is_ok() && meta::feature_level(rows)? >= RECOVERY_SINCE)
+    /// Whether copies can be made.
+    #[must_use]
+    pub fn is_usable(&self) -> bool {
+        self.grants.key().is_ok()
     }
 
     pub fn copy(&self, key: &DataKey, context: &EncryptionContext) -> Result<RecoveryCopy, AppError> {

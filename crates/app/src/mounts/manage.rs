@@ -7,10 +7,10 @@ use hyperion_vault_core::engine_row::EngineKind;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, FixedMount, KvVersion, Mount, MountId, MountPath};
 use hyperion_vault_core::policy::{Permit, Principal, call};
 use hyperion_vault_core::service_token::TokenMetadata;
+use hyperion_vault_core::state::Refusal;
 use hyperion_vault_core::state::command::PutClusterSetting;
 use hyperion_vault_core::state::table::rotation_due::RotationDue;
-use hyperion_vault_core::state::table::{cluster_settings, kv_mounts, meta, secrets};
-use hyperion_vault_core::state::{Refusal, SERVED_VERSION_SINCE};
+use hyperion_vault_core::state::table::{cluster_settings, kv_mounts, secrets};
 use hyperion_vault_core::time::Timestamp;
 
 use super::version::Switch;
@@ -309,13 +309,8 @@ impl SecretMounts {
 
     /// Ends an adoption. Only a disable stores version 2 explicitly, which is how a later enable recognizes it.
     async fn disable_built_in(&self, audit: &mut AuditContext) -> Result<(), AppError> {
-        let level = meta::feature_level(&*self.replica.view())?;
-        let explicit = (level >= SERVED_VERSION_SINCE).then_some(KvVersion::V2);
-        if explicit.is_none() && self.settings(&Mount::default())?.options.is_none() {
-            return Ok(());
-        }
         let disable = |settings: &mut SecretsMount| {
-            settings.served_version = settings.served_version.or(explicit);
+            settings.served_version = settings.served_version.or(Some(KvVersion::V2));
             if settings.options.is_some() {
                 end_adoption(settings);
             }

@@ -9,10 +9,8 @@ use hyperion_vault_core::secret::{SealedVersion, Secret, SecretId, VersionNumber
 use hyperion_vault_core::state::command::{
     AdoptPassword, CreateSecret, DeleteSecret, SetHistory, UpdateSecret,
 };
-use hyperion_vault_core::state::table::{meta, secrets};
-use hyperion_vault_core::state::{
-    Command, Effect, HISTORY_SINCE, OPTIONAL_ROTATION_SINCE, Outcome, PASSWORD_VERIFICATION_SINCE, Refusal,
-};
+use hyperion_vault_core::state::table::secrets;
+use hyperion_vault_core::state::{Command, Effect, Outcome, Refusal};
 use hyperion_vault_crypto::AssociatedData;
 use tokio::time::Instant;
 
@@ -20,7 +18,7 @@ use super::key_timeout::KeyTimeout;
 use super::next_payload::{ValueSource, check_earlier};
 use super::{CONFLICT_RETRY_TIMEOUT, ExpectedVersion, NewSecret, OpenedSecret, SecretChange, Secrets};
 use crate::error::AppError;
-use crate::ports::{ProposeError, View};
+use crate::ports::View;
 use crate::state::replica::{ChangeError, request};
 
 impl Secrets {
@@ -38,8 +36,7 @@ impl Secrets {
         let kms_timeout = KeyTimeout::begin();
         let _lock = kms_timeout.lock(&self.replica, name).await?;
         self.replica.check_state(|view| check_name_available(view, name)).await?;
-        let level = meta::feature_level(&*self.replica.view())?;
-        let is_supplied = new.is_supplied().filter(|_| level >= OPTIONAL_ROTATION_SINCE);
+        let is_supplied = new.is_supplied();
         let format = new.payload.format();
         let payload = new
             .payload
@@ -59,7 +56,7 @@ impl Secrets {
             sealed,
             target: new.target,
             generator: new.generator,
-            author: self.author(audit)?,
+            author: audit.author(),
             history: new.history,
             is_supplied,
         });
@@ -107,8 +104,6 @@ impl Secrets {
             return self.update_secret(name, change, lacks_version, kms_timeout, audit).await;
         };
         kms_timeout.of(Box::pin(self.check_dated_keys(name, change))).await?;
-        // The update can take two commands, so check up front that the cluster supports the second.
-        self.require_history_support().await?;
         let updated = match change.changes_secret_row() {
             true => Some(self.update_secret(name, change, lacks_version, kms_timeout, audit).await?),
             false => None,
@@ -131,21 +126,13 @@ impl Secrets {
             // The first command's audit record covers both.
             Some(_) => match self
                 .replica
-                .propose_recorded(InternalCall, self.replica.attributed(command, audit)?)
+                .propose_recorded(InternalCall, command.attributed(|| audit.author()))
                 .await?
             {
                 Outcome::Applied(effect) => changed_secret(effect),
                 Outcome::Refused(refusal) => Err(refusal.into()),
             },
         }
-    }
-
-    /// Fails unless all members support version history.
-    async fn require_history_support(&self) -> Result<(), AppError> {
-        let needed = HISTORY_SINCE;
-        self.replica.wait_for_level(needed).await?;
-        let level = meta::feature_level(&*self.replica.view())?;
-        if level < needed { Err(ProposeError::NotYetSupported { needed, level }.into()) } else { Ok(()) }
     }
 
     /// Checks the expected version and returns the secret's ID. The next command carries no version for the state
@@ -167,9 +154,7 @@ impl Secrets {
         while Instant::now() < deadline {
             let (view, secret) =
                 self.replica.check_state(|view| self.changeable(view, name, change, lacks_version)).await?;
-            // Older members cannot track the fallback passwords that the target may still have.
-            let adopts =
-                change.adopts_for(&secret) && meta::feature_level(&*view)? >= PASSWORD_VERIFICATION_SINCE;
+            let adopts = change.adopts_for(&secret);
             let number = if adopts { secret.adopted_number() } else { secret.current.next() };
             let sealed = match &change.payload {
                 Some(payload) => Some(kms_timeout.of(self.seal_as(number, &view, &secret, payload)).await?),
@@ -179,8 +164,7 @@ impl Secrets {
             if may_leave_account(&secret, change) {
                 audit.set_retargeted();
             }
-            let update =
-                UpdateSecret { author: self.author(audit)?, ..update_command(&secret, change, sealed) };
+            let update = UpdateSecret { author: audit.author(), ..update_command(&secret, change, sealed) };
             let command = match adopts {
                 true => Command::AdoptPassword(AdoptPassword { change: update, number }),
                 false => Command::UpdateSecret(update),

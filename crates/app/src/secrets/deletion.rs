@@ -14,7 +14,7 @@ use hyperion_vault_core::policy::{Operation, Principal, SecretPermit};
 use hyperion_vault_core::secret::{Secret, SecretId, VersionNumber};
 use hyperion_vault_core::state::command::{ChangeVersions, Conditional, HideSecret, UndeleteSecret};
 use hyperion_vault_core::state::table::{secrets, versions};
-use hyperion_vault_core::state::{Command, HISTORY_SINCE, Outcome, Refusal};
+use hyperion_vault_core::state::{Command, Outcome, Refusal};
 use hyperion_vault_core::time::Timestamp;
 use tokio::time::Instant;
 
@@ -109,7 +109,6 @@ impl Secrets {
             return self.delete_with(name, expected, audit, command).await;
         }
         let name = permit.name_for(Operation::Hide)?;
-        self.replica.require_level(HISTORY_SINCE).await?;
         self.delete_with(name, expected, audit, |_, secret, _| {
             Ok(Command::HideSecret(HideSecret {
                 name: name.clone(),
@@ -133,9 +132,7 @@ impl Secrets {
     ) -> Result<(), AppError> {
         let _lock = self.replica.lock_name(name).await;
         let deadline = Instant::now() + CONFLICT_RETRY_TIMEOUT;
-        if request::basis() != Some(Basis::Current)
-            || (expected.is_some() && !self.replica.supports_conditions()?)
-        {
+        if request::basis() != Some(Basis::Current) {
             // The state machine can't repeat all the checks below, so they need the latest state.
             self.replica.barrier().await?;
         }
@@ -144,7 +141,7 @@ impl Secrets {
             let secret = expected_secret(&view, name, expected)?;
             let mut command = build(&view, &secret, audit)?;
             drop(view);
-            if expected.is_some() && self.replica.supports_conditions()? {
+            if expected.is_some() {
                 command =
                     Command::Conditional(Conditional { expected: Some((&secret).into()), ..command.into() });
             }
@@ -330,7 +327,7 @@ impl Secrets {
     ) -> Result<ChangeVersions, AppError> {
         let name = secret.name.clone();
         let id = secret.id;
-        let author = self.author(audit)?;
+        let author = audit.author();
         let delete = Vec::new();
         let undelete = Vec::new();
         let destroy = Vec::new();

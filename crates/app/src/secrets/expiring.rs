@@ -10,8 +10,8 @@ use futures::future::BoxFuture;
 use hyperion_vault_core::mount::{Mount, MountId};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::secret::Secret;
-use hyperion_vault_core::state::table::{changes, histories, kv_mounts, meta, secrets};
-use hyperion_vault_core::state::{Rows, StateFault, WATCH_SINCE};
+use hyperion_vault_core::state::table::{changes, histories, kv_mounts, secrets};
+use hyperion_vault_core::state::{Rows, StateFault};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::vendor_expiry::{dates, join, parse_date};
 use parking_lot::Mutex;
@@ -76,9 +76,6 @@ impl ExpiringSecrets {
         // The lock comes first, so that the index never sees an older view after a newer one.
         let mut index = self.index.lock();
         let view = self.replica.view();
-        if meta::feature_level(&*view)? < WATCH_SINCE {
-            return Ok(true);
-        }
         Ok(index.follow(&*view)? && index.scan(&*view)?)
     }
 

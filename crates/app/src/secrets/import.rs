@@ -13,7 +13,7 @@ use hyperion_vault_core::policy::{AdminPermit, Denied, Operation, Principal, Sec
 use hyperion_vault_core::secret::{Secret, SecretFormat, SecretId, VersionNumber};
 use hyperion_vault_core::state::command::{CopiedVersion, FinishCopy, Import, ImportedVersion, StageCopy};
 use hyperion_vault_core::state::table::{kv_mounts, secrets, versions};
-use hyperion_vault_core::state::{Command, MOUNTS_SINCE, Outcome, Refusal};
+use hyperion_vault_core::state::{Command, Outcome, Refusal};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::{AssociatedData, Plaintext, SecretPayload};
 
@@ -146,7 +146,6 @@ impl Secrets {
     ) -> Result<Secret, AppError> {
         let name = permit.secret.name_for_all(&import.operations())?;
         import.validate()?;
-        self.replica.require_level(MOUNTS_SINCE).await?;
         let _lock = KeyTimeout::begin().lock(&self.replica, name).await?;
         let look = |view: &View| Ok((View::clone(view), import.replaced(view, name)?));
         let (view, replaced) = self.replica.check_state(look).await?;
@@ -163,7 +162,7 @@ impl Secrets {
             settings: import.settings,
             versions: import.versions.iter().map(|version| version.metadata).collect(),
             values: self.stage_surplus(&job, sealed).await?,
-            author: self.author(audit)?,
+            author: audit.author(),
             replaces: job.replaced.as_ref().map(Into::into),
         });
         match self.replica.change(command, audit).await {

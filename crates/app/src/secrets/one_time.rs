@@ -16,8 +16,8 @@ use hyperion_vault_core::state::table::one_time::{self, OneTimeResponse, SharedS
 use hyperion_vault_core::state::table::share_makers::Maker;
 use hyperion_vault_core::state::table::{cluster_settings, service_tokens};
 use hyperion_vault_core::state::{
-    Bearer, Command, Outcome, Refusal, SAFE_DEFAULTS_SINCE, SERVICE_TOKENS_SINCE, ancestors, find_bearer,
-    login_mount, login_role, owners,
+    Bearer, Command, Outcome, Refusal, SAFE_DEFAULTS_SINCE, ancestors, find_bearer, login_mount, login_role,
+    owners,
 };
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
@@ -132,7 +132,6 @@ impl OneTimeStore {
         replaces: Option<TokenFingerprint>,
         audit: Option<&mut AuditContext>,
     ) -> Result<IssuedOneTime, ChangeError> {
-        self.replica.require_level(SERVICE_TOKENS_SINCE).await?;
         let code = OneTimeCode::init_with(|bytes| self.entropy.fill(bytes));
         let secret = if self.replica.has_level(SAFE_DEFAULTS_SINCE)? { secret } else { None };
         let response = OneTimeResponse { secret, ..self.seal(&code, &new)? };

@@ -116,7 +116,7 @@ impl Secrets {
             id: secret.id,
             expected: secret.current,
             sealed,
-            author: self.author(audit)?,
+            author: audit.author(),
         });
         match self.replica.change(command, audit).await {
             Ok(effect) => {

@@ -14,7 +14,6 @@ use hyperion_vault_core::limits::{SECRET_NAME_BYTES_MAX, WATCH_PREFIXES_MAX};
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::Watcher;
-use hyperion_vault_core::state::WATCH_SINCE;
 use hyperion_vault_core::state::table::changes;
 use hyperion_vault_core::watch::{Cursor, CursorGone, Position, StreamId};
 use tokio::sync::{Semaphore, watch};
@@ -100,7 +99,6 @@ impl Watches {
         }
         check_prefixes(&query.prefixes)?;
         authorize(&authenticate, &query.prefixes)?;
-        self.replica.require_level(WATCH_SINCE).await?;
         check_current(&self.replica)?;
         let lineage = self.replica.lineage().ok_or_else(|| {
             AppError::unavailable("this node has not joined a cluster; try another node", "no lineage")

@@ -50,9 +50,7 @@ impl Replica {
                 self.check_state(|view| Ok(check(view).map(|()| meta::settings_revision(&**view))??));
             let conditional =
                 Conditional { settings_revision: Some(checked.await?), ..command.clone().into() };
-            let command =
-                if self.supports_conditions()? { Command::Conditional(conditional) } else { command.clone() };
-            match self.change(command, audit).await {
+            match self.change(Command::Conditional(conditional), audit).await {
                 Err(ChangeError::Refused(Refusal::SettingsChanged)) => audit.restart(),
                 result => return result,
             }

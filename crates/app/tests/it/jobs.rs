@@ -9,8 +9,8 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Agenda, Job, RunsOn, Supervisor, report};
 use hyperion_vault_app::ports::{ProposeError, View};
 use hyperion_vault_app::state::replica::Replica;
-use hyperion_vault_core::state::command::{InitializeCluster, RaiseFeatureLevel};
-use hyperion_vault_core::state::{Command, FEATURE_LEVEL};
+use hyperion_vault_core::state::command::RaiseFeatureLevel;
+use hyperion_vault_core::state::{Command, FEATURE_FLOOR, FEATURE_LEVEL};
 use hyperion_vault_fixtures::clock::MockClock;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -59,7 +59,11 @@ struct TestEnv {
 
 impl TestEnv {
     fn with_job(runs_on: RunsOn) -> TestEnv {
-        let (member, stop) = (Arc::new(Member::default()), CancellationToken::new());
+        TestEnv::at_level(runs_on, FEATURE_FLOOR)
+    }
+
+    fn at_level(runs_on: RunsOn, level: u32) -> TestEnv {
+        let (member, stop) = (Arc::new(Member::at_level(level)), CancellationToken::new());
         member.set_follower(true);
         let rounds = Arc::new(AtomicU64::new(0));
         let deadline = Arc::new(AtomicU64::new(0));
@@ -173,11 +177,21 @@ async fn returning_quorum_wakes_the_job_that_lacked_it() {
 #[tokio::test(start_paused = true)]
 async fn new_feature_level_wakes_leader_job() {
     let env = TestEnv::with_job(RunsOn::Leader);
-    env.member.apply(Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] }));
     env.lead(true);
     assert_eq!(env.rounds_after(TICK).await, 1);
     env.member.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL }));
     assert_eq!(env.rounds_after(TICK).await, 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn jobs_wait_for_the_floor() {
+    for runs_on in [RunsOn::Leader, RunsOn::EveryNode] {
+        let env = TestEnv::at_level(runs_on, FEATURE_FLOOR - 1);
+        env.lead(true);
+        assert_eq!(env.rounds_after(2 * SLEEP_MAX).await, 0);
+        env.member.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_FLOOR }));
+        assert_eq!(env.rounds_after(TICK).await, 1);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -57,8 +57,7 @@ async fn write_crl(request: &mut Request<'_>) -> Result<Response, AuthError> {
         return Err(AuthError::invalid("url is not supported; download the CRL and write it as crl"));
     }
     let lists = revocation::parse(&required(fields.text("crl")?, "crl")?)?;
-    let level = request.host.feature_level()?;
-    request.change(|old| revocation::merge(old, &lists, level)).await
+    request.change(|old| revocation::merge(old, &lists)).await
 }
 
 fn crl_response(crl: Crl) -> Value {

@@ -47,13 +47,12 @@ fn malformed() -> AuthError {
 }
 
 /// Each new CRL replaces only the earlier one of the same CA and series.
-pub(super) fn merge(old: Option<Crl>, new: &[IssuerCrl], feature_level: u32) -> Result<Crl, AuthError> {
-    let has_series = feature_level >= Crl::PER_ISSUER_SINCE;
+pub(super) fn merge(old: Option<Crl>, new: &[IssuerCrl]) -> Result<Crl, AuthError> {
     let mut lists = Vec::from_iter(old.into_iter().flat_map(Crl::into_lists));
     for added in new {
         let listed = BTreeSet::from_iter(&added.serials);
         for earlier in lists.iter_mut().filter(|earlier| earlier.issuer.eq_ignore_ascii_case(&added.issuer)) {
-            if earlier.series == added.series || !has_series {
+            if earlier.series == added.series {
                 if added.issued_at < earlier.issued_at {
                     return Err(invalid(
                         "crl",
@@ -68,19 +67,12 @@ pub(super) fn merge(old: Option<Crl>, new: &[IssuerCrl], feature_level: u32) -> 
         }
     }
     lists.retain(|earlier| !earlier.serials.is_empty());
-    lists.extend(
-        new.iter()
-            .cloned()
-            .map(|crl| if has_series { crl } else { IssuerCrl { series: None, issued_at: None, ..crl } }),
-    );
+    lists.extend_from_slice(new);
     if lists.iter().map(|crl| crl.serials.len()).sum::<usize>() > CRL_SERIALS_MAX {
         let rule = format_args!(
             "must list at most {CRL_SERIALS_MAX} certificates, counting the other CAs under this name"
         );
         return Err(invalid("crl", rule));
-    }
-    if lists.len() > 1 && !has_series {
-        return Err(invalid("crl", "needs a name of its own for each CA until all nodes are upgraded"));
     }
     let latest = lists.pop().ok_or_else(malformed)?;
     Ok(Crl::new(latest, lists))

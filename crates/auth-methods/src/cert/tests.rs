@@ -185,21 +185,21 @@ fn crl_revokes_only_the_listed_certificate_of_its_issuer() {
 fn crl_replaces_only_that_of_the_same_name_and_key() {
     let old = test_ca();
     let new = test_ca();
-    let mut stored: Option<Crl> = None;
-    for (pem, level, expected) in [
-        (old.crl(&[1, 2]), 14, "1 2"),
-        (new.crl(&[3]), 15, "1 2 3"),
-        (old.crl(&[1, 2, 4]), 15, "3 1 2 4"),
-        (new.crl(&[]), 15, "1 2 4"),
-        (old.crl(&[4]) + &new.crl(&[5]), 15, "4 5"),
+    // Releases before 0.5.0 stored neither the series nor the date.
+    let mut first = parse(&old.crl(&[1, 2])).unwrap().remove(0);
+    (first.series, first.issued_at) = (None, None);
+    let mut stored = Some(Crl::new(first, Vec::new()));
+    for (pem, expected) in [
+        (new.crl(&[3]), "1 2 3"),
+        (old.crl(&[1, 2, 4]), "3 1 2 4"),
+        (new.crl(&[]), "1 2 4"),
+        (old.crl(&[4]) + &new.crl(&[5]), "4 5"),
     ] {
-        stored = Some(merge(stored, &parse(&pem).unwrap(), level).unwrap());
+        stored = Some(merge(stored, &parse(&pem).unwrap()).unwrap());
         assert_eq!(decimal_serials(stored.clone().unwrap()).join(" "), expected);
     }
     let full = parse(&new.crl(&Vec::from_iter(1..=2_500))).unwrap();
-    assert!(merge(stored, &full, 15).unwrap_err().to_string().contains("at most 2500"));
-    let both = parse(&(old.crl(&[1]) + &new.crl(&[2]))).unwrap();
-    assert!(merge(None, &both, 14).unwrap_err().to_string().contains("upgraded"));
+    assert!(merge(stored, &full).unwrap_err().to_string().contains("at most 2500"));
 }
 
 /// A CRL from a stale mirror, a delta CRL or another partition let revoked certificates log in again.
@@ -208,9 +208,9 @@ fn only_a_newer_crl_of_the_same_series_ends_a_revocation() {
     // Made with `openssl ca -gencrl`. Only the first lists a certificate.
     let crls = parse(include_str!("../../tests/vectors/complete-older-delta-partition.crl.pem")).unwrap();
     let [complete, older, delta, partition] = <[IssuerCrl; 4]>::try_from(crls).unwrap();
-    let stored = merge(None, &[complete], 15).unwrap();
-    assert!(merge(Some(stored.clone()), &[older], 15).unwrap_err().to_string().contains("older"));
+    let stored = merge(None, &[complete]).unwrap();
+    assert!(merge(Some(stored.clone()), &[older]).unwrap_err().to_string().contains("older"));
     for other in [delta, partition] {
-        assert_eq!(decimal_serials(merge(Some(stored.clone()), &[other], 15).unwrap()), ["7"]);
+        assert_eq!(decimal_serials(merge(Some(stored.clone()), &[other]).unwrap()), ["7"]);
     }
 }

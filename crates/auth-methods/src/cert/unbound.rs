@@ -11,12 +11,10 @@ use super::{REVOKED, revoked_error, trusted_certificates, validate};
 
 /// Returns the chain that a new token must record.
 pub(super) fn recorded(
-    host: &dyn Host,
     config: &CertificateConfig,
     presented: &PresentedCertificates,
-) -> Result<Option<Vec<GuardedBytes>>, AuthError> {
-    let is_needed = config.disables_binding && host.feature_level()? >= TokenGrant::CERTIFICATES_SINCE;
-    Ok(is_needed.then(|| presented.iter().map(|der| GuardedBytes::new(der.to_vec())).collect()))
+) -> Option<Vec<GuardedBytes>> {
+    config.disables_binding.then(|| presented.iter().map(|der| GuardedBytes::new(der.to_vec())).collect())
 }
 
 /// Only a revocation fails the check. The certificate may have expired, and the role may trust other CAs by now.

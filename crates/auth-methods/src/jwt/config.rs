@@ -42,7 +42,7 @@ stored_inputs! {
         oidc_client_secret: WriteOnly => labeled("Client secret") keyed("client_secret"),
         /// Treats this issuer's addresses as verified. Safe only if people cannot choose their own. Needs an admin.
         #[serde(skip_serializing_if = "std::ops::Not::not")]
-        trust_unverified_emails: bool as row.inert => labeled("Trust unverified addresses") since(17),
+        trust_unverified_emails: bool as row.inert => labeled("Trust unverified addresses"),
         /// The issuer's URL. Set exactly one of this and the next two fields.
         oidc_discovery_url: String => api_only,
         /// The URL of a key set.

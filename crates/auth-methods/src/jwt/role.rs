@@ -60,12 +60,12 @@ stored_inputs! {
         claim_mappings: Option<BTreeMap<String, String>> as row.claim_mappings => api_only,
         /// Refuses a token that lacks the groups claim.
         #[serde(skip_serializing_if = "Option::is_none")]
-        groups_claim_required: Option<bool> as row.token.inert => api_only since(14),
+        groups_claim_required: Option<bool> as row.token.inert => api_only,
         /// Refuses the jobs of GitLab's merge requests. With auto, only a role with user_claim sub that binds exactly
         /// project_path, ref, ref_type and ref_protected does.
         #[serde(skip_serializing_if = "Switch::is_automatic")]
         refuse_merge_requests: Switch = "auto" as row.token.inert => labeled("Refuse merge requests")
-            choice_labels(&["Automatic", "Yes", "No"]) since(JwtRole::MERGE_REQUESTS_SINCE),
+            choice_labels(&["Automatic", "Yes", "No"]),
         /// The tolerance for the token's times.
         clock_skew_leeway: Leeway as row.clock_skew => api_only,
     }

@@ -16,7 +16,7 @@ use serde_json::json;
 ///
 /// ```text
 /// /// Refuses a token that was issued longer ago.
-/// max_token_age: Span as row.inert => since(17),
+/// max_token_age: Span as row.inert => since(19),
 /// ```
 macro_rules! stored_inputs {
     (

@@ -21,7 +21,7 @@ inputs! {
         bound_service_account_namespaces: Vec<String> => labeled("Namespaces") keyed("namespaces"),
         /// Also allows namespaces by label, as in matchLabels: {team: shop}.
         bound_service_account_namespace_selector: String => labeled("Namespace selector")
-            shown_as(FieldKind::Lines) since(14),
+            shown_as(FieldKind::Lines),
         audience: String,
         /// What identifies an entity: `serviceaccount_uid` (default) or `serviceaccount_name`.
         alias_name_source: AliasSource => api_only one_of(&["serviceaccount_uid", "serviceaccount_name"]),

@@ -86,9 +86,6 @@ pub struct SecretIdGrant {
 }
 
 impl SecretIdGrant {
-    /// The first feature level with [`SecretIdGrant::requested_ttl`].
-    pub const REQUESTED_TTL_SINCE: u32 = 14;
-
     /// Returns the MAC input for the secret ID.
     pub fn mac_input(&self) -> Result<Vec<u8>, EncodeError> {
         encode_after(grant::SECRET_ID_LABEL, self)

@@ -78,9 +78,6 @@ pub struct IssuerCrl {
 }
 
 impl Crl {
-    /// The first feature level with series and dates, and with several CRLs under one name.
-    pub const PER_ISSUER_SINCE: u32 = 15;
-
     #[must_use]
     pub fn new(latest: IssuerCrl, others: Vec<IssuerCrl>) -> Crl {
         let IssuerCrl { issuer, serials, series, issued_at } = latest;

@@ -87,9 +87,6 @@ mod tests {
         );
         let command = Command::EndFallback(EndFallback { entry: fallback.id.entry(b"a") });
         let expected = "82188281815820ddce412fbeab443f13e3d0156d99dbb7945886a37e361ef513818a1a23319d21";
-        assert_eq!(
-            (hex::encode(minicbor::to_vec(&command).unwrap()).as_str(), command.level()),
-            (expected, 14)
-        );
+        assert_eq!(hex::encode(minicbor::to_vec(&command).unwrap()), expected);
     }
 }

@@ -101,19 +101,11 @@ pub struct JwtRole {
 impl JwtRole {
     /// The field, among the token's inert ones, that turns [`JwtRole::refuses_merge_requests`] on or off.
     pub const MERGE_REQUESTS_FIELD: &str = "refuse_merge_requests";
-    /// The feature level from which nodes obey that field.
-    pub const MERGE_REQUESTS_SINCE: u32 = 18;
 
     /// Whether the role refuses the jobs of GitLab's merge requests.
     #[must_use]
     pub fn refuses_merge_requests(&self) -> bool {
         self.merge_requests_field().unwrap_or_else(|| self.is_for_gitlab_ref())
-    }
-
-    /// Whether the field says something else than the claims imply. An earlier release goes by the claims alone.
-    #[must_use]
-    pub fn overrides_claims(&self) -> bool {
-        self.refuses_merge_requests() != self.is_for_gitlab_ref()
     }
 
     /// Returns `None` if the role's claims decide.

@@ -6,8 +6,6 @@ use super::{AuthMethod, AuthName, InertFields};
 use crate::service_token::{Accessor, TokenText};
 use crate::time::Seconds;
 
-/// The first feature level at which auth methods can move.
-pub const AUTH_MOVES_SINCE: u32 = 17;
 const FORMER_PATHS_MAX: usize = 16;
 
 /// Accessor suffix for mounts enabled with type `oidc`.

@@ -5,8 +5,6 @@
 
 use super::{AuthMount, InertChange, InertFields, TokenRole, TokenSettings};
 
-/// The feature level of [`TokenGrant::batch`](crate::service_token::TokenGrant::batch).
-pub const BATCH_TOKENS_SINCE: u32 = 14;
 const MARKER: &str = "token_type_applies";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

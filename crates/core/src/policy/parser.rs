@@ -43,8 +43,6 @@ pub(super) struct Parsed {
     pub rules: Rules,
     /// The reasons for the grants that were left out.
     pub ignored: Vec<PolicyError>,
-    /// Whether a rule has the key of a wrapping limit, even if its value sets none.
-    pub mentions_wrapping: bool,
 }
 
 pub(super) fn parse(text: &str) -> Result<Parsed, PolicyError> {
@@ -54,7 +52,7 @@ pub(super) fn parse(text: &str) -> Result<Parsed, PolicyError> {
     } else {
         parser.hcl()?
     }
-    Ok(Parsed { rules: parser.rules, ignored: parser.ignored, mentions_wrapping: parser.mentions_wrapping })
+    Ok(Parsed { rules: parser.rules, ignored: parser.ignored })
 }
 
 struct Parser<'a> {
@@ -65,7 +63,6 @@ struct Parser<'a> {
     is_json: bool,
     rules: Rules,
     ignored: Vec<PolicyError>,
-    mentions_wrapping: bool,
 }
 
 impl Parser<'_> {
@@ -73,15 +70,7 @@ impl Parser<'_> {
         let mut lexer = Lexer::new(text);
         let (line, token) = lexer.next_token()?;
         let is_json = token == Token::Punctuation('{');
-        Ok(Parser {
-            lexer,
-            token,
-            line,
-            is_json,
-            rules: Vec::new(),
-            ignored: Vec::new(),
-            mentions_wrapping: false,
-        })
+        Ok(Parser { lexer, token, line, is_json, rules: Vec::new(), ignored: Vec::new() })
     }
 
     fn hcl(&mut self) -> Result<(), PolicyError> {

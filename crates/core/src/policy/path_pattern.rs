@@ -4,9 +4,9 @@ use minicbor::data::Type;
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
 use super::REVIEW_PATH;
-use crate::limits::{LEGACY_SECRET_NAME_BYTES_MAX, PATH_PATTERN_BYTES_MAX};
+use crate::limits::PATH_PATTERN_BYTES_MAX;
 use crate::mount::{BUILT_IN_MOUNT, FixedMount, MountPath, MountPathError};
-use crate::name::{NameError, SecretName, is_secret_name_char, uses_legacy_alphabet};
+use crate::name::{NameError, SecretName, is_secret_name_char};
 
 /// Matches an exact name, a prefix (`db/*`) or all names (`*`) in one mount. Unlike in policies, `+` is a literal
 /// character.
@@ -100,12 +100,6 @@ impl PathPattern {
         self.within(mount).is_some_and(|path| {
             path.strip_suffix('*').map_or(path == name, |prefix| name.starts_with(prefix))
         })
-    }
-
-    /// Whether the pattern is valid below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
-    pub(crate) fn is_legacy_compatible(&self) -> bool {
-        let names = self.text.strip_suffix('*').unwrap_or(&self.text);
-        !self.is_full && names.len() <= LEGACY_SECRET_NAME_BYTES_MAX && uses_legacy_alphabet(names)
     }
 }
 

@@ -4,8 +4,6 @@ use super::{Acl, AdminPermit, Capability, Denied, Principal};
 
 /// `read` on this path grants reviews and audit searches, and nothing else.
 pub const REVIEW_PATH: &str = "sys/review";
-/// The feature level from which a role can have a rule for [`REVIEW_PATH`].
-pub(crate) const REVIEW_RULE_SINCE: u32 = 17;
 
 /// Authorizes access reviews and audit searches, which show names but no values, and change nothing.
 #[derive(Debug, Clone)]
@@ -37,8 +35,6 @@ impl Principal {
 mod tests {
     use super::*;
     use crate::policy::{Action, PathPattern, Policy, Role, Rule};
-    use crate::state::Command;
-    use crate::state::command::SetRules;
     use crate::time::Timestamp;
 
     fn policy(path: &str, capability: &str) -> Policy {
@@ -74,7 +70,5 @@ mod tests {
         let reviewer = role(Action::Read, path);
         assert!(Acl::from_role(&reviewer).may_review());
         assert!(!Acl::compile(&[&reviewer], &[&policy("sys/*", "deny")]).may_review());
-        let command = SetRules { name: reviewer.name, rules: reviewer.rules, mac: None, created_at: None };
-        assert_eq!(Command::SetRules(command).level(), REVIEW_RULE_SINCE);
     }
 }

@@ -11,9 +11,6 @@ use crate::duration::format_go;
 use crate::name::SecretName;
 use crate::time::Seconds;
 
-/// The first feature level at which a policy can have wrapping limits.
-pub const WRAPPING_LIMITS_SINCE: u32 = 18;
-
 /// The TTLs with which a response must be wrapped. Without either limit, it need not be wrapped.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct WrappingLimits {

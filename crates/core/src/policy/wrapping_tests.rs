@@ -71,9 +71,7 @@ fn rejects_limits_that_it_cannot_enforce() {
 }
 
 #[test]
-fn only_the_keys_need_a_newer_build() {
-    assert!(policy("a", "min_wrapping_ttl = 0").mentions_wrapping());
-    assert!(!policy("a", "# min_wrapping_ttl = 60\n").mentions_wrapping());
+fn json_policy_may_set_one_limit_to_null() {
     let json =
         r#"{"path": {"a": {"capabilities": ["read"], "min_wrapping_ttl": null, "max_wrapping_ttl": 9}}}"#;
     assert_eq!(Policy::parse(json).unwrap().restriction(), Some("wrapping limits"));

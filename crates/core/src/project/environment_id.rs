@@ -12,9 +12,6 @@ use sha2::{Digest, Sha256};
 
 use super::{Environment, Project, ProjectId};
 
-/// The feature level from which IDs can be stored. Below it they are not permanent, so clients don't get them.
-pub const ENVIRONMENT_IDS_SINCE: u32 = 18;
-
 /// Survives renames of the environment and its project. A later environment of the same name has another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]

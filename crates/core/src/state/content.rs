@@ -16,10 +16,9 @@ use crate::engine_row::EngineRow;
 use crate::history::History;
 use crate::name::SecretName;
 use crate::policy::Role;
-use crate::secret::{Secret, SecretFormat, Version, VersionNumber};
+use crate::secret::{Secret, Version, VersionNumber};
 use crate::service_token::TokenParent;
 use crate::state::{EncodeError, encode_after};
-use crate::target::Target;
 use crate::time::Timestamp;
 use crate::token::{Token, TokenFingerprint};
 
@@ -68,27 +67,6 @@ impl ContentRecord {
         let mut decoder = minicbor::Decoder::new(bytes);
         let record = decoder.decode().map_err(|_| UnreadableRecord)?;
         if decoder.position() == bytes.len() { Ok(record) } else { Err(UnreadableRecord) }
-    }
-
-    /// Whether builds below level [`HISTORY_SINCE`](super::HISTORY_SINCE) can read all of it.
-    pub(super) fn is_legacy_compatible(&self) -> bool {
-        match self {
-            ContentRecord::Role(role) => role.rules.iter().all(|rule| rule.path.is_legacy_compatible()),
-            ContentRecord::Token(_) | ContentRecord::Bootstrap(_) => true,
-            ContentRecord::Secret(secret) => {
-                secret.name.is_legacy_compatible()
-                    && secret.format != SecretFormat::Map
-                    && secret.unreadable_from.is_none()
-                    && secret.target.as_ref().is_none_or(Target::is_legacy_compatible)
-            }
-            ContentRecord::Version(stored) => {
-                stored.name.is_legacy_compatible() && stored.version.sealed.is_legacy_compatible()
-            }
-            ContentRecord::History(_)
-            | ContentRecord::Access(_)
-            | ContentRecord::EngineRow(_)
-            | ContentRecord::Fact(_) => false,
-        }
     }
 }
 

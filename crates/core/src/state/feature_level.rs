@@ -9,6 +9,10 @@ pub const FIRST_FEATURE_LEVEL: u32 = 1;
 /// The highest level that this build can decode and apply.
 pub const FEATURE_LEVEL: u32 = 19;
 
+/// The previous release's level. Use cases assume it: below it, a node serves only what an admin needs to complete the
+/// upgrade. Applying a log entry must not assume it, because old entries are replayed at their own level.
+pub const FEATURE_FLOOR: u32 = 18;
+
 /// The first level of release 0.9.0.
 pub const SAFE_DEFAULTS_SINCE: u32 = 19;
 
@@ -22,9 +26,6 @@ pub const RECORD_OWNERS_SINCE: u32 = 15;
 /// The first level at which clean-up waits after a jump of the clocks, and cluster time can be rewound.
 pub const TIMELINE_SINCE: u32 = 15;
 
-/// The first level at which the built-in mount can be served as KV version 1.
-pub const SERVED_VERSION_SINCE: u32 = 15;
-
 /// The first level at which writing a secret's current rotation interval again does not postpone its rotation.
 pub(super) const STEADY_INTERVAL_SINCE: u32 = 16;
 
@@ -37,17 +38,8 @@ pub const OWNERS_SINCE: u32 = 14;
 /// The first level at which sensitive fields are encrypted, and mount keys and the integrity key can be replaced.
 pub const SEALED_ROWS_SINCE: u32 = 14;
 
-/// The first level that moves and copies secrets between mounts.
-pub(super) const CROSS_MOUNT_SINCE: u32 = 14;
-
-/// The first level with rate limit quotas and password policies.
-pub(super) const QUOTAS_SINCE: u32 = 14;
-
 /// The first level with full paths in roles, policies on named tokens, and roles on identities and token roles.
 pub(super) const PERMISSIONS_SINCE: u32 = 14;
-
-/// The first level with secrets engines, leases and MySQL rotation targets.
-pub const ENGINES_SINCE: u32 = 13;
 
 /// The first level with additional KV mounts, cubbyholes, nested auth paths, CRLs and `revoke-orphan`.
 pub const MOUNTS_SINCE: u32 = 12;
@@ -58,12 +50,6 @@ pub const IDENTITY_SINCE: u32 = 12;
 /// The first level that records changes to secrets for watchers.
 pub const WATCH_SINCE: u32 = 12;
 
-/// The first level with recovery copies of data keys.
-pub const RECOVERY_SINCE: u32 = 11;
-
-/// The first level at which cluster settings have inert fields, and JWT roles a clock skew.
-pub(super) const INERT_FIELDS_SINCE: u32 = 11;
-
 /// The first level with conditional commands: the settings revision and idempotency keys.
 pub const CONDITIONS_SINCE: u32 = 10;
 
@@ -73,17 +59,8 @@ pub(super) const UNDELETE_RESTARTS_SINCE: u32 = 10;
 /// The first level at which proposals are deduplicated by origin.
 pub const ORIGINS_SINCE: u32 = 2;
 
-/// The first level that supports rewrapping data keys.
-pub const REWRAP_SINCE: u32 = 3;
-
 /// The first level with rotation targets, generators and rotation status.
 pub const TARGETS_SINCE: u32 = 4;
-
-/// The first level that supports anchoring audit logs.
-pub const ANCHORS_SINCE: u32 = 5;
-
-/// The first level that supports restoring backups.
-pub const RESTORE_SINCE: u32 = 6;
 
 /// The first level at which a failed attempt that may still reach the database counts as running, a new value clears
 /// earlier failures, and the version limit does not block rotations without a grace period.
@@ -92,15 +69,9 @@ pub const SETTLED_ROTATION_SINCE: u32 = 7;
 /// The first level that stores revocations separately from tokens.
 pub const REVOCATIONS_SINCE: u32 = 7;
 
-/// The first level that retains earlier passwords until a user-supplied one is verified on the target.
-pub const PASSWORD_VERIFICATION_SINCE: u32 = 8;
-
 /// The first level that rejects known tokens as bootstrap tokens, preserves fingerprint entries when names are reused,
 /// and removes stale tokens.
 pub const KNOWN_TOKENS_SINCE: u32 = 8;
-
-/// The first level that supports character rules in generators.
-pub const RULES_SINCE: u32 = 8;
 
 /// The first level with version history, soft deletion, authors, maps, and relaxed limits on names and values.
 pub const HISTORY_SINCE: u32 = 9;

@@ -33,16 +33,6 @@ pub enum Item {
     SecretId(#[n(0)] AppRoleId, #[n(1)] Accessor),
 }
 
-impl Item {
-    /// Whether it needs feature level [`RECORD_OWNERS_SINCE`](super::RECORD_OWNERS_SINCE).
-    pub(super) const fn is_record(&self) -> bool {
-        match self {
-            Item::Token(_) | Item::OneTime(_) | Item::CubbyholeSecret(_) => false,
-            Item::EngineRow(_) | Item::SecretId(..) => true,
-        }
-    }
-}
-
 /// Returns up to [`COMMAND_ITEMS_MAX`] items after `last`, with their recorded owners. An empty page ends the scan.
 ///
 /// A scan of leases or certificates returns every engine row, and an owner only for those of that resource.

@@ -6,9 +6,6 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::limits::{DATABASE_IDENTIFIER_BYTES_MAX, HOST_NAME_BYTES_MAX};
-use crate::secret::{SecretId, VersionNumber};
-use crate::state::command::{Setting, UpdateSecret};
-use crate::state::{Command, ENGINES_SINCE};
 
 fn strings(texts: &[&str]) -> Vec<String> {
     texts.iter().map(ToString::to_string).collect()
@@ -65,31 +62,6 @@ fn mysql_has_its_own_defaults() {
     assert_eq!(minicbor::decode::<Target>(&minicbor::to_vec(&target).unwrap()).unwrap(), target);
     let verify_ca = TargetText { sslmode: Some("verify-ca"), ..text };
     assert_eq!(Target::parse(&verify_ca).unwrap().ssl_mode, SslMode::VerifyCa);
-}
-
-#[test]
-fn newer_kinds_need_their_feature_levels() {
-    let level = |kind| {
-        let target = Target::parse(&TargetText { kind, ..minimal() }).unwrap();
-        let update = UpdateSecret {
-            name: SecretName::parse("db/app").unwrap(),
-            id: SecretId::from_bytes([1; 16]),
-            expected: VersionNumber::FIRST,
-            description: None,
-            rotation_interval: None,
-            grace_period: None,
-            sealed: None,
-            target: Some(Setting::Set(target)),
-            generator: None,
-            is_applied: None,
-            author: None,
-            versions_max: None,
-            kind: None,
-        };
-        Command::UpdateSecret(update).level()
-    };
-    assert!(level("postgres") < ENGINES_SINCE && level("mysql") == ENGINES_SINCE);
-    assert_eq!(level("postgres_plaintext"), 16);
 }
 
 #[test]

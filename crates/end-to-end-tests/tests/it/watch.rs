@@ -102,16 +102,3 @@ async fn refuses_cursors_that_would_miss_changes() {
         assert!(refusal(&vault, &query, 400).await.contains(cause), "{query}");
     }
 }
-
-#[tokio::test]
-async fn is_unavailable_until_every_member_records_changes() {
-    let mut vault = Vault::start(&[("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", "11")]);
-    put(&vault, "a").await;
-    assert!(refusal(&vault, "", 409).await.contains("all nodes must run this version"));
-    vault.terminate();
-    vault.unset("HYPERION_VAULT_PRETEND_FEATURE_LEVEL");
-    vault.resume();
-    let mut stream = open(&vault, "").await;
-    put(&vault, "a").await;
-    assert_eq!(stream.events(1).await, ["updated a 2"]);
-}

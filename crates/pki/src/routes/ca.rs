@@ -66,22 +66,20 @@ const SIGN: Route = Route::new(Verb::Write, "root/sign-intermediate", "pki.inter
     .with_path_fields(&[ISSUER_IN_PATH])
     .with_fields(join!(SIGNING, CERTIFIED))
     .with_outputs(&[PEM, ISSUING_CA, SERIAL, EXPIRATION]);
-const SELF_ISSUED_SINCE: u32 = 18;
 const CROSS_SIGN: Route = Route::new(Verb::Write, "root/sign-self-issued", "pki.self_issued_sign", Change)
     .titled("Cross-sign a root", "Signs another CA's self-issued certificate, and keeps its names and key.")
     .as_powerful_as("sign-intermediate")
     .with_path_fields(&[ISSUER_IN_PATH])
     .with_fields(&[
-        Field::new("certificate", Lines, "The CA's certificate in PEM.").required().since(SELF_ISSUED_SINCE),
-        SIGNER.since(SELF_ISSUED_SINCE),
+        Field::new("certificate", Lines, "The CA's certificate in PEM.").required(),
+        SIGNER,
         Field::new(
             "require_matching_certificate_algorithms",
             Flag,
             "Refuses a key type other than the issuer's.",
         )
         .labeled("Require the same key type")
-        .advanced()
-        .since(SELF_ISSUED_SINCE),
+        .advanced(),
     ])
     .with_outputs(&[PEM, ISSUING_CA]);
 const IMPORT: Route = Route::new(Verb::Write, "issuers/import/bundle", "pki.bundle_import", Change)

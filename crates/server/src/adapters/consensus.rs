@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use hyperion_vault_app::ports::{CompactionStatus, Consensus, KmsFinding, ProposeError, View};
+use hyperion_vault_app::ports::{CompactionStatus, Consensus, KmsFinding, MemberStatus, ProposeError, View};
 use hyperion_vault_core::state::{Command, Outcome};
 use hyperion_vault_raft::{CatchUpStatus, Node, PROPOSE_TIMEOUT, Standing};
 use tracing::Instrument;
@@ -94,6 +94,10 @@ impl Consensus for RaftConsensus {
 
     fn is_leader(&self) -> bool {
         self.0.is_leader()
+    }
+
+    fn members(&self) -> Vec<MemberStatus> {
+        self.0.cluster().members
     }
 
     fn check_caught_up(&self) -> Result<(), String> {

@@ -29,6 +29,8 @@ pub(crate) struct Machine {
     pub(crate) branch_keys: Mutex<Option<bool>>,
     /// The limits of the key cache for the next start. `None` draws them at each start.
     pub(crate) key_cache: Mutex<Option<CacheConfig>>,
+    /// The highest level of the release that the machine runs from its next start.
+    pub(crate) feature_level: Mutex<u32>,
     world: Arc<World>,
     database: Arc<DatabaseServer>,
     aws: Arc<AwsAccount>,
@@ -52,6 +54,7 @@ impl Machine {
             clock: Arc::new(WallClock::new()),
             branch_keys: Mutex::new(Some(false)),
             key_cache: Mutex::default(),
+            feature_level: Mutex::new(config.feature_level),
             world: Arc::clone(world),
             database: Arc::clone(database),
             aws: Arc::clone(aws),
@@ -95,7 +98,9 @@ impl Machine {
             random.fill(&mut ids);
             let random_ids = RandomIds::from_bytes(ids);
             let network = Some(network.endpoint(&process));
-            process.spawn(Arc::clone(&self).serve(NodeConfig { random_ids, network, ..self.config.clone() }));
+            let feature_level = *self.feature_level.lock();
+            let config = NodeConfig { random_ids, network, feature_level, ..self.config.clone() };
+            process.spawn(Arc::clone(&self).serve(config));
             process.ended().await;
             sleep(random.millis(if random.percent(25) { 500..2_500 } else { 5..300 })).await;
             *self.server.lock() = Weak::new();

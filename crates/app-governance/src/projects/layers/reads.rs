@@ -12,7 +12,7 @@ use hyperion_vault_core::project::{Environment, Layer, Project, Reach};
 use hyperion_vault_core::state::table::secrets;
 use hyperion_vault_core::time::Timestamp;
 
-use crate::projects::{EnvironmentOfSecret, LayerSummary, Projects, environment_ids};
+use crate::projects::{EnvironmentOfSecret, LayerSummary, Projects};
 
 impl Projects {
     /// Returns what the environment's roles may access: the environment itself, and its layers that are in force.
@@ -48,7 +48,7 @@ impl Projects {
         let found = EnvironmentOfSecret {
             project: project.folder.to_string(),
             environment: environment.name.to_string(),
-            id: environment_ids::shown(&view, project, environment)?,
+            id: Some(project.id_of(environment)),
             layers,
             expand: project.expand.is_some(),
             mask: project.mask.is_some(),

@@ -6,8 +6,7 @@ use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::project::Project;
-use hyperion_vault_core::project_rename::{PathChange, RENAMES_SINCE, Rename, changes_of};
-use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::project_rename::{PathChange, Rename, changes_of};
 
 use crate::projects::plan::Planner;
 use crate::projects::{ProjectSummary, Projects, named_at};
@@ -35,10 +34,6 @@ impl Planner<'_, '_> {
         from: &SecretName,
         to: &SecretName,
     ) -> Result<(), AppError> {
-        if meta::feature_level(&**self.view)? < RENAMES_SINCE {
-            self.warn(format!("other members' personal overrides and the audit history stay under {from}, because not all nodes are upgraded"));
-            return Ok(());
-        }
         let named_at = named_at(self.view, &project.folder)?.filter(|_| *from == project.folder);
         let at = self.projects.replica.now(self.view)?;
         Rename { at, from: from.clone(), to: to.clone(), named_at }

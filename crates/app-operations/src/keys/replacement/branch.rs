@@ -15,8 +15,7 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::policy::AdminPermit;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::{BranchKeyCommand, KeyCommand};
-use hyperion_vault_core::state::table::branch_keys::{self, BRANCH_KEYS_SINCE, BranchKey};
-use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::state::table::branch_keys::{self, BranchKey};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::wrap::BranchKeyId;
 use hyperion_vault_kms::{EncryptionContext, KeyProvider, WrappedDataKey};
@@ -102,8 +101,7 @@ impl KeyReplacement {
     pub(super) async fn advance_branch_key(&self, timers: &BranchKeyTimers) -> Result<(), AppError> {
         let view = self.replica.view();
         let active = branch_keys::active(&*view)?;
-        let is_enabled =
-            self.envelopes.uses_branch_keys() && meta::feature_level(&*view)? >= BRANCH_KEYS_SINCE;
+        let is_enabled = self.envelopes.uses_branch_keys();
         let now = self.replica.now(&view)?;
         drop(view);
         let detail = match (&active, is_enabled) {

@@ -19,7 +19,7 @@ use hyperion_vault_core::state::sealed::Sealable;
 use hyperion_vault_core::state::table::meta::{self, WrappedIntegrityKey};
 use hyperion_vault_core::state::table::receipts::Receipt;
 use hyperion_vault_core::state::table::rewrap;
-use hyperion_vault_core::state::{Command, Refusal, SEALED_ROWS_SINCE};
+use hyperion_vault_core::state::{Command, Refusal};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_kms::{EncryptionContext, WrappedDataKey, is_same_ignoring_version};
 
@@ -29,12 +29,12 @@ use super::{KeyReplacement, still_running};
 /// its rows were deleted, and still have them unencrypted in its files.
 const NEW_VAULT_AGE_MAX: Seconds = Seconds::new(600);
 
-/// Creates the key ring once every member supports it. From then on, rows are encrypted when they are written.
+/// Creates the key ring once the cluster is at the floor. From then on, rows are encrypted when they are written.
 pub(crate) async fn begin_sealing(replica: &Replica, grants: &GrantVerifier) -> Result<(), AppError> {
     let view = replica.view();
     let keys = grants.keys_for(InternalCall, &*view)?;
     let now = replica.now(&view)?;
-    let cluster = meta::cluster(&*view)?.filter(|cluster| cluster.feature_level >= SEALED_ROWS_SINCE);
+    let cluster = meta::cluster(&*view)?.filter(|_| replica.has_floor() == Ok(true));
     let (Some(cluster), None) = (cluster, &keys.ring) else { return Ok(()) };
     let if_empty = now < cluster.created_at.plus(NEW_VAULT_AGE_MAX) && SetKeyRing::is_vault_empty(&*view)?;
     drop(view);
@@ -55,7 +55,6 @@ impl KeyReplacement {
         _: AdminPermit,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        self.replica.require_level(SEALED_ROWS_SINCE).await?;
         let keys = self.grants.keys_for(InternalCall, &*self.replica.view())?;
         if matches!(keys.phase, Phase::Converting | Phase::Replacing) {
             return Err(still_running());

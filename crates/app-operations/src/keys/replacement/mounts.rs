@@ -6,12 +6,12 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::AdminPermit;
+use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::{
     Conditional, KeyCommand, ProtectedRecord, ProtectedRows, SetMountKey,
 };
 use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::state::table::{kv_mounts, secrets};
-use hyperion_vault_core::state::{Command, SEALED_ROWS_SINCE};
 use hyperion_vault_core::time::Timestamp;
 
 use super::{KeyReplacement, still_running};
@@ -38,7 +38,6 @@ impl KeyReplacement {
         path: &str,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        self.replica.require_level(SEALED_ROWS_SINCE).await?;
         let found = self
             .mount_keys()?
             .into_iter()

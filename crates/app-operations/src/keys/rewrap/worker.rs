@@ -6,7 +6,7 @@
 mod pass;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -17,9 +17,8 @@ use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::replica::{ChangeError, Replica};
 use hyperion_vault_audit::{Action, AuditContext, AuditLog, Outcome};
 use hyperion_vault_core::state::command::{AdoptRotation, BeginRewrap, EndRewrap};
-use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::table::rewrap::{self, EndedPass, Rewrap as RewrapState};
-use hyperion_vault_core::state::{Command, Effect, REWRAP_SINCE};
+use hyperion_vault_core::state::{Command, Effect};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::wrap::WrapEpoch;
 use hyperion_vault_kms::{KeyProvider, ProviderKind, is_same_ignoring_version};
@@ -73,8 +72,6 @@ pub struct RewrapTimers {
     poll_timer: PeriodicTimer,
     /// Schedules passes over remaining keys.
     passes: PeriodicTimer,
-    /// Whether the wait for the required feature level has been logged.
-    waits_for_level: AtomicBool,
 }
 
 impl RewrapTimers {
@@ -84,7 +81,6 @@ impl RewrapTimers {
         RewrapTimers {
             poll_timer: PeriodicTimer::new(poll, poll),
             passes: PeriodicTimer::new(PASS_PAUSE.min(poll), poll),
-            waits_for_level: AtomicBool::new(false),
         }
     }
 }
@@ -118,7 +114,7 @@ impl Rewrap {
             self.run(pass.number, target).await?;
             return Ok(Duration::ZERO);
         }
-        if !self.config.enabled || !self.is_at_level()? {
+        if !self.config.enabled {
             // Clear any failure of a poll from when automatic rewrapping was on.
             report(POLL_FAILED, Ok::<_, AppError>(()));
             return Ok(IDLE_DELAY);
@@ -168,16 +164,6 @@ impl Rewrap {
         let next_poll = self.timers.poll_timer.due_in();
         let nothing_left = rewrap::pending(&*self.replica.view())?.is_empty();
         Ok(if nothing_left { next_poll } else { next_poll.min(self.timers.passes.due_in()) })
-    }
-
-    /// Returns whether all members support rewrapping. Until then, the worker stays idle.
-    fn is_at_level(&self) -> Result<bool, AppError> {
-        let level = meta::feature_level(&*self.replica.view())?;
-        let waits = level < REWRAP_SINCE;
-        if waits && !self.timers.waits_for_level.swap(true, Ordering::Relaxed) {
-            tracing::info!(level, needed = REWRAP_SINCE, "rewrapping is paused until all members support it");
-        }
-        Ok(!waits)
     }
 
     /// Compares the KMS's current key with the replicated target.

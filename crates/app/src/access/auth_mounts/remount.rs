@@ -5,9 +5,7 @@
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_cluster::InternalCall;
-use hyperion_vault_core::auth::{
-    AUTH_MOVES_SINCE, AuthMount, AuthName, ClusterSetting, QuotaMount, Quotas, SettingKind,
-};
+use hyperion_vault_core::auth::{AuthMount, AuthName, ClusterSetting, QuotaMount, Quotas, SettingKind};
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::limits::{AUTH_MOVE_PARTS_MAX, STAGED_BYTES_MAX};
 use hyperion_vault_core::policy::{Permit, call};
@@ -49,7 +47,6 @@ impl AuthMounts {
             permit.caller().permit(call::EnableAuthMethod(path.clone()))?;
         }
         check_paths(from, to)?;
-        self.replica.require_level(AUTH_MOVES_SINCE).await?;
         for route in affected_policies::ROUTES {
             let old = format!("{route}/{from}");
             restrictions

@@ -13,7 +13,7 @@ use crate::error::AppError;
 const LABEL: &[u8] = b"hyperion-vault idempotency\0";
 
 impl Authenticator {
-    /// Derives the stored form of a client's key. Returns `None` until every member supports keys.
+    /// Derives the stored form of a client's key.
     ///
     /// `request` contains the secret value, so a plain hash would allow guessing it from the disk.
     ///
@@ -24,10 +24,7 @@ impl Authenticator {
         caller: &Principal,
         key: &[u8],
         request: &[&[u8]],
-    ) -> Result<Option<IdempotencyKey>, AppError> {
-        if !self.replica.supports_conditions()? {
-            return Ok(None);
-        }
+    ) -> Result<IdempotencyKey, AppError> {
         let derive = |integrity_key: &IntegrityKey| {
             let id = mac_of_parts(integrity_key, caller.fingerprint.as_bytes(), &[key]);
             IdempotencyKey { id, request: mac_of_parts(integrity_key, &id, request) }
@@ -39,10 +36,10 @@ impl Authenticator {
         for earlier in keys.earlier.iter().filter(|_| now < keys.since.plus(receipts::KEPT_FOR)) {
             let stored = derive(earlier);
             if receipts::get(&*view, &stored, now)?.is_some() {
-                return Ok(Some(stored));
+                return Ok(stored);
             }
         }
-        Ok(Some(derive(&keys.current)))
+        Ok(derive(&keys.current))
     }
 }
 

@@ -3,8 +3,7 @@
 
 use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::identity::{Alias, Identity, IdentityKind};
-use hyperion_vault_core::state::ACCOUNTS_SINCE;
-use hyperion_vault_core::state::table::{cluster_settings, meta};
+use hyperion_vault_core::state::table::cluster_settings;
 
 use super::ResolveError;
 use super::draft::Draft;
@@ -14,7 +13,7 @@ use crate::error::AppError;
 impl Draft<'_> {
     /// Marks the entities to which the draft moves an enrolled alias. One that it drops gets a new entity without rights.
     pub(super) fn keep_enrollments(&mut self) -> Result<(), AppError> {
-        if self.enrolled.is_empty() || meta::feature_level(self.reader.rows)? < ACCOUNTS_SINCE {
+        if self.enrolled.is_empty() {
             return Ok(());
         }
         let config = Config::load(self.reader.view, self.reader.grants)?;

@@ -10,7 +10,6 @@ use hyperion_vault_core::service_token::{TokenMetadata, TokenText};
 use hyperion_vault_core::state::command::ChangeIdentities;
 use hyperion_vault_core::state::table::identities::UniqueKey;
 use hyperion_vault_core::state::table::identity_counts;
-use hyperion_vault_core::state::{ACCOUNTS_SINCE, IDENTITY_SINCE};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token::TokenFingerprint;
 
@@ -115,39 +114,41 @@ impl<'a> EntityLogin<'a> {
         EntityLogin { answers, ..self }
     }
 
-    /// Returns the entity, and the change to commit with the token. A repeated login usually has no change. There is no
-    /// entity until all nodes support them.
+    /// Returns the entity, and the change to commit with the token. A repeated login usually has no change. Below the
+    /// floor of feature levels, a login creates no entity, and changes only the groups of a stored one.
     pub(crate) fn plan(
         &mut self,
         replica: &Replica,
         grants: &GrantVerifier,
         entropy: &dyn Entropy,
     ) -> Result<(Option<Identity>, Option<ChangeIdentities>), AppError> {
-        if !replica.has_level(IDENTITY_SINCE)? {
-            return Ok((None, None));
-        }
-        if !replica.has_level(ACCOUNTS_SINCE)? {
-            self.reported.groups = None;
-            self.reported.user_mapping = None;
-        }
         let view = replica.view();
         let mut draft = Draft::new(IdentityReader::caching(&view, grants), entropy, replica.now(&view)?);
         let (old, mut entity) = self.find(&draft)?;
-        self.update_metadata(&mut entity, &draft);
-        let started_at = *self.started_at.get_or_insert(draft.now);
-        if !self.alias.groups.is_empty() {
-            draft.reader.confirm(&mut entity, self.mount_accessor.as_str(), started_at)?;
-        }
-        for answer in &self.answers {
-            draft.reader.apply_answer(&mut entity, answer, Joining::Allowed, started_at)?;
-        }
-        if entity.is_linked() {
-            draft.reader.lapse_overdue(&mut entity, draft.now)?;
+        if replica.has_floor()? {
+            self.record_login(&mut entity, &draft)?;
+        } else if old.is_none() {
+            return Ok((None, None));
         }
         if old.as_ref().is_none_or(|old| old.identity != entity) {
             draft.put(old.as_ref(), entity.clone())?;
         }
         Ok((Some(entity), draft.finish()))
+    }
+
+    fn record_login(&mut self, entity: &mut Identity, draft: &Draft<'_>) -> Result<(), AppError> {
+        self.update_metadata(entity, draft);
+        let started_at = *self.started_at.get_or_insert(draft.now);
+        if !self.alias.groups.is_empty() {
+            draft.reader.confirm(entity, self.mount_accessor.as_str(), started_at)?;
+        }
+        for answer in &self.answers {
+            draft.reader.apply_answer(entity, answer, Joining::Allowed, started_at)?;
+        }
+        if entity.is_linked() {
+            draft.reader.lapse_overdue(entity, draft.now)?;
+        }
+        Ok(())
     }
 
     /// Returns the entity with the groups that this login would give it. Its alias lists all their names.

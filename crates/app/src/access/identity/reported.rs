@@ -4,14 +4,13 @@ use std::collections::BTreeSet;
 
 use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::identity::{
-    Alias, CONFIRMED_GROUPS_SINCE, Identity, IdentityId, IdentityKind, IdentityName, ResolvedEntity,
-    UNCONFIRMED_MAX,
+    Alias, Identity, IdentityId, IdentityKind, IdentityName, ResolvedEntity, UNCONFIRMED_MAX,
 };
 use hyperion_vault_core::policy::fold_case;
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_core::service_token::{TokenGrant, TokenText};
 use hyperion_vault_core::state::table::timeline::STEP_MS_MAX;
-use hyperion_vault_core::state::table::{cluster_settings, confirmations, identities, meta};
+use hyperion_vault_core::state::table::{cluster_settings, confirmations, identities};
 use hyperion_vault_core::state::{Bearer, ancestors, login_mount};
 use hyperion_vault_core::time::Timestamp;
 
@@ -145,8 +144,7 @@ impl IdentityReader<'_> {
         mount_accessor: &str,
         now: Timestamp,
     ) -> Result<(), AppError> {
-        let is_recorded =
-            !entity.groups.is_empty() && meta::feature_level(self.rows)? >= CONFIRMED_GROUPS_SINCE;
+        let is_recorded = !entity.groups.is_empty();
         let interval_ms =
             if entity.is_linked() { LINKED_CONFIRMATION_INTERVAL_MS } else { CONFIRMATION_INTERVAL_MS };
         let is_recent = |at: Timestamp| now.ms_since(at) < interval_ms && at.ms_since(now) <= STEP_MS_MAX;

@@ -1,14 +1,11 @@
 //! Creates and updates entities and groups.
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::identity::{
-    Identity, IdentityId, IdentityKind, IdentityName, PEOPLE_SINCE, StoredIdentity,
-};
+use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind, IdentityName, StoredIdentity};
 use hyperion_vault_core::permissions::{parse_identity_roles, parse_policies};
 use hyperion_vault_core::policy::call::{IdentityPath, Selector};
 use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::service_token::TokenMetadata;
-use hyperion_vault_core::state::table::meta;
 
 use super::draft::Draft;
 use super::listing::{IdentityDetails, details};
@@ -131,8 +128,7 @@ impl Identities {
             let mut new = starting_point(draft, kind, &selector, old.as_ref(), input)?;
             let was_leaver = new.is_leaver();
             input.apply(&selector, &mut new)?;
-            let can_pause = !was_leaver && meta::feature_level(draft.reader.rows)? >= PEOPLE_SINCE;
-            new.is_paused = (new.is_disabled && can_pause).then_some(true);
+            new.is_paused = (new.is_disabled && !was_leaver).then_some(true);
             let has_new_name = old.as_ref().is_none_or(|old| old.identity.name != new.name);
             let old_roles = old.as_ref().map(|old| old.identity.roles()).unwrap_or_default();
             if new.roles() != old_roles {

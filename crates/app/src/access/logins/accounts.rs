@@ -196,7 +196,6 @@ impl Logins {
         mode: Relink,
         audit: &mut AuditContext,
     ) -> Result<Relinked, AppError> {
-        self.replica.require_level(ACCOUNTS_SINCE).await?;
         let (mounted, entity, alias) = self.directory_alias(id)?;
         let suffix = format!("~{:.8}", id.to_string());
         let former_name = alias.name.as_str().strip_suffix(&suffix);
@@ -311,7 +310,7 @@ impl Logins {
         Err(AppError::Invalid("only an alias at an LDAP or OIDC auth method can be relinked".to_owned()))
     }
 
-    /// People are known by name until every node can store accounts.
+    /// An admin can log in at any feature level, and is known by name at those that cannot store accounts.
     fn storable(&self, verified: Verified) -> Result<Verified, AppError> {
         let level = meta::feature_level(&*self.replica.view())?;
         if level >= PEOPLE_SINCE {

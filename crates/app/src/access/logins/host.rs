@@ -9,8 +9,8 @@ use hyperion_vault_core::auth::{
 };
 use hyperion_vault_core::identity::{AccountId, IdentityKind};
 use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_core::state::table::cluster_settings;
 use hyperion_vault_core::state::table::identities::UniqueKey;
-use hyperion_vault_core::state::table::{cluster_settings, meta};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::OneTimeCode;
 use zeroize::Zeroizing;
@@ -69,10 +69,6 @@ impl Host for MountHost<'_> {
 
     fn now(&self) -> Result<Timestamp, AuthError> {
         Ok(self.logins.replica.present_time())
-    }
-
-    fn feature_level(&self) -> Result<u32, AuthError> {
-        meta::feature_level(&*self.logins.replica.view()).map_err(AuthError::internal)
     }
 
     fn revoked_among<'a>(

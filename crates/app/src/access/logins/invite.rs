@@ -11,10 +11,9 @@ use hyperion_vault_core::auth::{
 };
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::policy::{Capability, Principal, Requirement};
-use hyperion_vault_core::project::PROJECTS_SINCE;
 use hyperion_vault_core::service_token::{Accessor, TokenText};
 use hyperion_vault_core::state::Command;
-use hyperion_vault_core::state::table::{cluster_settings, meta};
+use hyperion_vault_core::state::table::cluster_settings;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::Plaintext;
 use serde_json::json;
@@ -110,12 +109,6 @@ impl Logins {
             }
             Ok::<_, AppError>((commands, result))
         };
-        self.replica.wait_for_level(PROJECTS_SINCE).await?;
-        if meta::feature_level(&*self.replica.view())? < PROJECTS_SINCE {
-            let message =
-                "all nodes must run this version first; until then, use `hyperion-vault user invite`";
-            return Err(AppError::Rejected(ErrorCode::UpgradeRequired, message.to_owned()));
-        }
         let is_new_method = self.settings.mount(mount)?.is_none();
         if is_new_method {
             // These aliases have no effect without the mount, but only a valid invitation may add them.

@@ -7,14 +7,13 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::token_input::allows;
 use hyperion_vault_auth::{INVALID_SECRET_ID, Verified};
 use hyperion_vault_core::access_event::{AccessEvent, AccessEventKind};
+use hyperion_vault_core::auth::TokenType;
 use hyperion_vault_core::auth::{AuthMount, AuthName, TokenSettings};
-use hyperion_vault_core::auth::{BATCH_TOKENS_SINCE, TokenType};
 use hyperion_vault_core::identity::{CallerEntity, IdentityConflict};
 use hyperion_vault_core::limits::TOKEN_TEXT_BYTES_MAX;
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::service_token::{Accessor, TokenGrant, TokenMetadata, TokenText};
 use hyperion_vault_core::state::command::{IssueServiceToken, LoginWithSecretId, TokenCharge};
-use hyperion_vault_core::state::table::facts::FACTS_SINCE;
 use hyperion_vault_core::state::{Command, Effect, Refusal, owners};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
@@ -34,6 +33,9 @@ use crate::state::replica::ChangeError;
 
 /// The TTL of a login token if neither the role nor the mount sets one.
 pub const LOGIN_TTL_DEFAULT: Seconds = Seconds::new(3_600);
+
+/// The longest life of a login below the floor of feature levels, where its token may lack an entity.
+const BELOW_FLOOR_TTL_MAX: Seconds = Seconds::new(3_600);
 
 /// Maximum attempts at a login whose entity is changed concurrently.
 const LOGIN_TRIES_MAX: usize = 8;
@@ -65,11 +67,18 @@ impl Logins {
     pub(super) async fn issue_token(
         &self,
         mounted: &MountedAuthMethod,
-        origin: Origin<'_>,
+        mut origin: Origin<'_>,
         mut verified: Verified,
         answers: Vec<DirectoryAnswer>,
         audit: &mut AuditContext,
     ) -> Result<IssuedServiceToken, LoginError> {
+        let has_floor = self.replica.has_floor()?;
+        if !has_floor {
+            // Like a session, this token is never renewed, so it need not record what a renewal checks.
+            origin.session_max =
+                Some(origin.session_max.unwrap_or(BELOW_FLOOR_TTL_MAX).min(BELOW_FLOOR_TTL_MAX));
+            verified.certificates = None;
+        }
         verified.token = with_default_max(verified.token, mounted.mount(), verified.alias.is_person);
         let mut groups = None;
         if let Some(names) = &verified.groups {
@@ -81,14 +90,10 @@ impl Logins {
         let grant = grant(mounted, origin, (&verified, groups.as_ref()), (accessor, &token), now)?;
         let grant = match TokenType::of_login(mounted.mount(), &verified.token) {
             // A web UI session is always a service token.
-            TokenType::Batch if origin.session_max.is_none() => {
-                self.replica.require_level(BATCH_TOKENS_SINCE).await?;
-                grant.into_batch()
-            }
+            TokenType::Batch if origin.session_max.is_none() => grant.into_batch(),
             TokenType::Batch | TokenType::Service => grant,
         };
-        let has_record = self.replica.has_level(FACTS_SINCE)?;
-        let secret_id = verified.secret_id.map(|(_, accessor)| accessor).filter(|_| has_record);
+        let secret_id = verified.secret_id.map(|(_, accessor)| accessor).filter(|_| has_floor);
         let grant = TokenGrant { secret_id, ..grant };
         // Audit the identity with the accessor, which links this login to the token's later requests.
         audit.actor(grant.identity.as_str());
@@ -147,6 +152,9 @@ impl Logins {
             audit.set_accounts(entity.as_ref().map(token_source::accounts_of).unwrap_or_default());
             let (purpose, is_admin) = self.acls.login_rights(&grant, entity, &view, &self.grants)?;
             drop(view);
+            if !is_admin {
+                self.replica.check_floor()?;
+            }
             let announced = is_admin.then(|| admin_login(&grant));
             let charge = TokenCharge {
                 ownership: owners::of_login(&grant, mounted.name(), mounted.method()),

@@ -8,7 +8,6 @@ use hyperion_vault_core::policy::Permit;
 use hyperion_vault_core::policy::call::{self, NewSecretId, SecretIdPath, SecretIdSelector};
 use hyperion_vault_core::service_token::{Accessor, TokenMetadata};
 use hyperion_vault_core::state::command::{AddSecretId, RemoveSecretId};
-use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::table::secret_ids as table;
 use hyperion_vault_core::state::{Command, Refusal};
 use hyperion_vault_core::token::TokenFingerprint;
@@ -79,10 +78,8 @@ impl Logins {
         let mut grant = self.secret_id_grant(&role, &input, &secret_id)?;
         let limits = self.settings.mount(name.mount())?.as_ref().map(MountLimits::from).unwrap_or_default();
         let latest = grant.created_at.plus(limits.effective_max_ttl());
-        if meta::feature_level(&*self.replica.view())? >= SecretIdGrant::REQUESTED_TTL_SINCE {
-            grant.requested_ttl =
-                grant.expires_at.filter(|end| *end > latest).map(|end| end.since(grant.created_at));
-        }
+        grant.requested_ttl =
+            grant.expires_at.filter(|end| *end > latest).map(|end| end.since(grant.created_at));
         grant.expires_at = grant.expires_at.map(|end| end.min(latest));
         let mac = self.grants.mac(&grant.mac_input()?)?;
         audit.set_credential(&grant.accessor);

@@ -7,7 +7,7 @@ use hyperion_vault_auth::{
     AuthError, IssuedSecretId, Purpose, Route, SecretIdInput, SecretIds, Target, Verb, unknown_fields,
 };
 use hyperion_vault_core::auth::{
-    AppRole, AppRoleSecretId, AuthName, ClusterSetting, InertChange, JwtRole, SettingKind, SettingName,
+    AppRole, AppRoleSecretId, AuthName, ClusterSetting, SettingKind, SettingName,
 };
 use hyperion_vault_core::policy::call::{self, NewSecretId, SecretIdPath, SecretIdSelector};
 use hyperion_vault_core::policy::{ApiCall, Permit};
@@ -20,7 +20,6 @@ use parking_lot::Mutex;
 use super::{Logins, Mode};
 use crate::access::admin_logins::changed_trust;
 use crate::error::AppError;
-use crate::state::replica::field_levels::field_too_new;
 use crate::state::replica::request;
 
 /// Clients repeat the path parameter under these names, and handlers discard them.
@@ -149,12 +148,6 @@ impl RouteTarget<'_> {
                 None => {}
             }
         }
-        if kind == SettingKind::JwtRole
-            && self.fields.raw(JwtRole::MERGE_REQUESTS_FIELD).is_some()
-            && overrides_claims(&change(self.read()?)?)
-        {
-            logins.replica.wait_for_level(JwtRole::MERGE_REQUESTS_SINCE).await?;
-        }
         let clears_policies = self.fields.is_cleared("token_policies") || self.fields.is_cleared("policies");
         let warning = Mutex::new(None);
         let notice = Mutex::new(None);
@@ -167,8 +160,7 @@ impl RouteTarget<'_> {
             let former = old.as_ref().filter(|_| clears_policies).cloned();
             let refused = old.as_ref().and_then(implied_refusal);
             let mut new = change(old)?;
-            let unstored = fit_to_level(&mut new, meta::feature_level(&*logins.replica.view())?)?;
-            *notice.lock() = unstored.or(merge_request_notice(refused, &new));
+            *notice.lock() = merge_request_notice(refused, &new);
             if let Some(former) = former {
                 *warning.lock() = logins.keep_restricting_policies((mount, name), former, &mut new)?;
             }
@@ -196,29 +188,6 @@ impl RouteTarget<'_> {
         notice.into_inner().into_iter().for_each(request::notify);
         Ok(())
     }
-}
-
-fn overrides_claims(setting: &ClusterSetting) -> bool {
-    matches!(setting, ClusterSetting::JwtRole(role) if role.overrides_claims())
-}
-
-/// An older node goes by a JWT role's claims alone. Clients write back what a read has shown, so a value that agrees with
-/// the claims is accepted, but not stored. Returns the notice that says so.
-fn fit_to_level(setting: &mut ClusterSetting, level: u32) -> Result<Option<&'static str>, AppError> {
-    let field = JwtRole::MERGE_REQUESTS_FIELD;
-    let since = JwtRole::MERGE_REQUESTS_SINCE;
-    if level < since && overrides_claims(setting) {
-        return Err(field_too_new(field, since, level));
-    }
-    let ClusterSetting::JwtRole(role) = setting else { return Ok(None) };
-    if level >= since || role.merge_requests_field().is_none() {
-        return Ok(None);
-    }
-    role.token.inert = InertChange(vec![(field, None)]).apply(role.token.inert.take());
-    Ok(Some(
-        "refuse_merge_requests was not stored, so it still follows this role's claims; set it again once all nodes run \
-         this version",
-    ))
 }
 
 /// Whether a JWT role refuses merge requests, if only its claims decide that.

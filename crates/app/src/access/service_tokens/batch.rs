@@ -1,6 +1,6 @@
 //! Batch tokens: stored tokens with the restrictions that Vault's clients expect.
 
-use hyperion_vault_core::auth::{BATCH_TOKENS_SINCE, TokenType};
+use hyperion_vault_core::auth::TokenType;
 use hyperion_vault_core::policy::ADMIN_ROLE;
 use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::Bearer;
@@ -53,7 +53,6 @@ impl ServiceTokens {
         if let Some((_, action)) = conflicts.into_iter().find(|(applies, _)| *applies) {
             return Err(refusal(action));
         }
-        self.replica.require_level(BATCH_TOKENS_SINCE).await?;
         Ok(grant.into_batch())
     }
 }

@@ -8,7 +8,7 @@ use hyperion_vault_core::permissions::Permissions;
 use hyperion_vault_core::policy::Permit;
 use hyperion_vault_core::policy::call::{CreateToken, TokenKind};
 use hyperion_vault_core::service_token::{
-    Accessor, CHOSEN_IDS_SINCE, RENEWAL_CHECKS_SINCE, TokenGrant, TokenMetadata, TokenText,
+    Accessor, RENEWAL_CHECKS_SINCE, TokenGrant, TokenMetadata, TokenText,
 };
 use hyperion_vault_core::state::command::{IssueServiceToken, TokenCharge, TokenPurpose};
 use hyperion_vault_core::state::table::policies;
@@ -119,7 +119,6 @@ impl ServiceTokens {
             if !issuer.is_admin {
                 return Err(AppError::Invalid("admin privileges required to specify token id".to_owned()));
             }
-            self.replica.require_level(CHOSEN_IDS_SINCE).await?;
             audit.detail("chosen token ID");
         }
         self.issue(&issuer, request, audit).await

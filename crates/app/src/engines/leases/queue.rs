@@ -3,7 +3,6 @@
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::{EngineCommand, QueueRevocations};
-use hyperion_vault_core::state::table::meta;
 
 use super::{Revocation, Revoked};
 use crate::engines::host::MountHost;
@@ -45,7 +44,7 @@ impl Engines {
     ) -> Result<Attempt, AppError> {
         let revoked = async { MountHost::open(self, mount, None, audit).await?.revoke(ids, mode).await };
         match revoked.await {
-            Err(cause) if is_from_kms(&cause) && self.can_queue()? => {
+            Err(cause) if is_from_kms(&cause) => {
                 Ok(Attempt::AwaitsKms(self.queue(mount, ids, audit).await?, cause))
             }
             result => result.map(Attempt::Done),
@@ -62,10 +61,6 @@ impl Engines {
             QueueRevocations { mount: mount.id, leases: ids.iter().map(|id| (*id).to_owned()).collect() };
         self.replica.change(Command::Engine(EngineCommand::QueueRevocations(command)), audit).await?;
         Ok(Revoked { queued_leases: ids.len(), ..Revoked::default() })
-    }
-
-    fn can_queue(&self) -> Result<bool, AppError> {
-        Ok(meta::feature_level(&*self.replica.view())? >= QueueRevocations::SINCE)
     }
 }
 

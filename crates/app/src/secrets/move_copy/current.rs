@@ -65,7 +65,7 @@ impl Secrets {
             sealed,
             target: None,
             generator: source.generator,
-            author: self.author(audit)?,
+            author: audit.author(),
             is_supplied: history.version(source.current).and_then(|current| current.is_supplied),
             history: Some(history.settings),
         });

@@ -3,13 +3,10 @@
 
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::limits::ATTEMPT_MAX;
-use hyperion_vault_core::rotation::{
-    DISCARDED_PASSWORDS_SINCE, PASSWORD_RULES_SINCE, RotationFault, RotationProgress,
-};
+use hyperion_vault_core::rotation::RotationProgress;
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::FailRotation;
-use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::target::TargetKind;
 use hyperion_vault_sql::rotation::{is_in_effect, unsettled};
 
@@ -43,7 +40,7 @@ impl Secrets {
         }
         error.discards_password = true;
         let attempt = secret.pending().map(|pending| pending.attempts);
-        let command = self.failure_command(secret, attempt, &error, 0)?;
+        let command = Secrets::failure_command(secret, attempt, &error, 0);
         let _change = dependencies.changes.read().await;
         let mut audit = dependencies.audit(&self.replica, Action::SecretPrepare, &secret.name);
         audit.detail("discarded the password of an unanswered attempt");
@@ -53,28 +50,19 @@ impl Secrets {
 
     /// Returns the command that records a failed attempt, in a form that every member understands.
     pub(super) fn failure_command(
-        &self,
         secret: &Secret,
         attempt: Option<u32>,
         error: &AttemptError,
         retry_after_ms: u64,
-    ) -> Result<Command, AppError> {
-        let level = meta::feature_level(&*self.replica.view())?;
-        let can_discard = level >= DISCARDED_PASSWORDS_SINCE;
-        let fault = match error.fault() {
-            RotationFault::PasswordRefused if level < PASSWORD_RULES_SINCE => RotationFault::Refused,
-            // An earlier release replaces a password only after this fault.
-            _ if error.discards_password && !can_discard => RotationFault::PasswordRefused,
-            fault => fault,
-        };
-        Ok(Command::FailRotation(FailRotation {
+    ) -> Command {
+        Command::FailRotation(FailRotation {
             name: secret.name.clone(),
             id: secret.id,
             expected: secret.current,
             attempt,
-            fault,
+            fault: error.fault(),
             retry_after_ms,
-            discards_password: (error.discards_password && can_discard).then_some(true),
-        }))
+            discards_password: error.discards_password.then_some(true),
+        })
     }
 }

@@ -111,7 +111,7 @@ impl Secrets {
             id: secret.id,
             expected: secret.current,
             sealed,
-            author: self.author(audit)?,
+            author: audit.author(),
         };
         let secret = pending_secret(self.replica.change(Command::PrepareRotation(command), audit).await?)?;
         Ok(Prepared { secret, nonce })

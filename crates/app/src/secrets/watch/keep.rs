@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use hyperion_vault_cluster::InternalCall;
+use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::KeepChanges;
-use hyperion_vault_core::state::table::{changes, meta};
-use hyperion_vault_core::state::{Command, WATCH_SINCE};
+use hyperion_vault_core::state::table::changes;
 
 use crate::error::AppError;
 use crate::jobs::{Job, RunsOn, report};
@@ -40,11 +40,8 @@ impl Job for WatchKeep {
 
 impl WatchKeep {
     async fn resize(&self) -> Result<Duration, AppError> {
-        let view = self.replica.view();
-        let level = meta::feature_level(&*view)?;
-        let bounds = changes::bounds(&*view)?;
-        drop(view);
-        if level < WATCH_SINCE || (bounds.keep == self.keep && bounds.surplus() == 0) {
+        let bounds = changes::bounds(&*self.replica.view())?;
+        if bounds.keep == self.keep && bounds.surplus() == 0 {
             return Ok(IDLE_DELAY);
         }
         self.replica

@@ -24,16 +24,13 @@ impl Replica {
             Box::pin(self.wait_for_level(field.since)).await?;
             let level = meta::feature_level(&*self.view())?;
             if level < field.since {
-                return Err(field_too_new(field.name, field.since, level));
+                let Field { name, since, .. } = field;
+                return Err(AppError::Conflict(format!(
+                    "all nodes must run this version first: the cluster is at feature level {level}, but the field \
+                     {name} requires {since}"
+                )));
             }
         }
         Ok(())
     }
-}
-
-pub(crate) fn field_too_new(name: &str, since: u32, level: u32) -> AppError {
-    AppError::Conflict(format!(
-        "all nodes must run this version first: the cluster is at feature level {level}, but the field {name} requires \
-         {since}"
-    ))
 }

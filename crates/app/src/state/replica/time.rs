@@ -1,8 +1,8 @@
 //! The three times that use cases choose from. They differ only after the clocks have jumped.
 
+use hyperion_vault_core::state::StateFault;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::table::timeline::{self, AHEAD_MS_MAX, STEP_MS_MAX, Settled};
-use hyperion_vault_core::state::{StateFault, TIMELINE_SINCE};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -29,7 +29,7 @@ impl Replica {
     pub fn now(&self, view: &View) -> Result<Timestamp, StateFault> {
         let present = self.present_time();
         let replicated = meta::clock(&**view)?;
-        if replicated.ms_since(present) > AHEAD_MS_MAX && meta::feature_level(&**view)? >= TIMELINE_SINCE {
+        if replicated.ms_since(present) > AHEAD_MS_MAX {
             request::note_standing_time(replicated);
         }
         Ok(present.max(replicated))
@@ -77,7 +77,7 @@ impl Replica {
         let mut seen = self.settling.seen.lock();
         let view = self.view();
         let Some(stored) = timeline::settled(&*view)? else {
-            return Ok((Settled::starting_at(present), meta::feature_level(&*view)? >= TIMELINE_SINCE));
+            return Ok((Settled::starting_at(present), true));
         };
         let seen_at = seen.filter(|(row, _)| *row == stored).map_or_else(Instant::now, |(_, at)| at);
         *seen = Some((stored, seen_at));

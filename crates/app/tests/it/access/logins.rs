@@ -1,5 +1,6 @@
 //! Token issuance and rejection by each auth method.
 
+mod below_floor;
 mod new_method;
 mod repeated_use;
 mod role_names;

@@ -375,15 +375,6 @@ async fn pass_rewraps_version_stored_behind_its_scan() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn is_idle_below_feature_level() {
-    let cluster = Cluster::at_level_1();
-    cluster.seal("app/", 3);
-    let node = Node::of(&cluster, 1, enabled());
-    node.work().await;
-    assert_eq!((cluster.rewrap_state(), cluster.kms.polls(), node.records().len()), (None, 0, 0));
-}
-
-#[tokio::test(start_paused = true)]
 async fn disabled_worker_runs_only_requested_pass() {
     let (cluster, node) = rotated_cluster(3, disabled()).await;
     node.work().await;

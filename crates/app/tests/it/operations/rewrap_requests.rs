@@ -73,30 +73,6 @@ async fn rejects_concurrent_pass_without_kms_call() {
     assert!(follower.records().is_empty());
 }
 
-#[tokio::test(start_paused = true)]
-async fn requires_rewrap_feature_level() {
-    let cluster = Cluster::at_level_1();
-    let start = Instant::now();
-    let error = Node::of(&cluster, 1, disabled()).force().await.unwrap_err();
-    assert_eq!(start.elapsed().as_secs(), 3);
-    assert!(matches!(&error, AppError::Conflict(_)), "{error:?}");
-    assert!(error.to_string().contains("upgrade all nodes"), "{error}");
-}
-
-/// A new cluster starts at level 1 and raises it shortly afterwards.
-#[tokio::test(start_paused = true)]
-async fn waits_for_feature_level() {
-    let cluster = Cluster::at_level_1();
-    let node = Node::of(&cluster, 1, disabled());
-    supervise(&node);
-    let (summary, ()) = tokio::join!(node.force(), async {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        cluster.raise_level();
-    });
-    assert!(summary.unwrap().complete);
-    node.stop.cancel();
-}
-
 #[tokio::test]
 async fn does_not_start_during_kms_outage() {
     let (cluster, leader, _) = cluster();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use hyperion_vault_app::jobs::Job;
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_app_operations::cluster_time::settle::SettleTime;
-use hyperion_vault_core::state::command::{InitializeCluster, RaiseFeatureLevel, Rewind, TimeCommand};
+use hyperion_vault_core::state::command::{Rewind, TimeCommand};
 use hyperion_vault_core::state::table::timeline::{self, Settled};
 use hyperion_vault_core::state::{Command, FEATURE_LEVEL};
 use hyperion_vault_core::time::{Seconds, Timestamp};
@@ -20,10 +20,8 @@ const HOLD: Seconds = Seconds::new(24 * 3_600);
 #[tokio::test]
 async fn stores_a_jump_that_only_a_write_has_seen() {
     // The member stamps its commands two hours ahead of the present.
-    let member = Arc::new(Member::default());
+    let member = Arc::new(Member::at_level(FEATURE_LEVEL));
     let present = Timestamp::from_unix_ms(START_MS - 2 * HOUR_MS);
-    member.apply(Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] }));
-    member.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL }));
     let after_downtime = Settled::starting_at(present.minus_ms(3 * HOUR_MS)).advanced(0, present, HOLD);
     member.apply(Command::Time(TimeCommand::Settle(after_downtime)));
     let replica = Replica::new(member.clone(), MockClock::at(present.as_unix_ms())).with_jump_hold(HOLD);

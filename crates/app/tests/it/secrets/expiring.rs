@@ -7,11 +7,9 @@ use hyperion_vault_app::secrets::expiring::ExpiringSecrets;
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_app_operations::problems::{LISTED_PER_CODE_MAX, ProblemList};
 use hyperion_vault_core::history::CustomMetadata;
-use hyperion_vault_core::state::command::{
-    InitializeCluster, KeepChanges, MetadataChange, RaiseFeatureLevel, SetHistory,
-};
+use hyperion_vault_core::state::Command;
+use hyperion_vault_core::state::command::{KeepChanges, MetadataChange, SetHistory};
 use hyperion_vault_core::state::table::secrets;
-use hyperion_vault_core::state::{Command, FEATURE_LEVEL};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::vendor_expiry::parse_date;
 use hyperion_vault_fixtures::clock::MockClock;
@@ -45,8 +43,6 @@ async fn codes(source: &ExpiringSecrets, date: &str) -> Vec<Code> {
 #[tokio::test]
 async fn lists_a_date_thirty_days_ahead_even_after_a_gap_in_the_change_log() {
     let vault = Vault::with(&["a".to_owned(), "b".to_owned()]).await;
-    vault.cluster.apply(Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] }));
-    vault.cluster.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL }));
     vault.cluster.apply(Command::KeepChanges(KeepChanges { keep: 100 }));
     set_date(&vault, "a", "2100-03-31");
     let source = ExpiringSecrets::new(Arc::new(Replica::new(vault.cluster.clone(), MockClock::new())));
@@ -68,8 +64,6 @@ async fn lists_a_date_thirty_days_ahead_even_after_a_gap_in_the_change_log() {
 async fn the_nearest_date_is_listed_among_too_many() {
     let names: Vec<_> = (0..LISTED_PER_CODE_MAX).map(|n| n.to_string()).chain(["urgent".into()]).collect();
     let vault = Vault::with(&names).await;
-    vault.cluster.apply(Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] }));
-    vault.cluster.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL }));
     for secret in &names {
         set_date(&vault, secret, if secret == "urgent" { "2100-03-02" } else { "2100-03-20" });
     }

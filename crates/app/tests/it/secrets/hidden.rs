@@ -9,15 +9,15 @@ use hyperion_vault_app::jobs::Job;
 use hyperion_vault_app::keys::envelope::Envelopes;
 use hyperion_vault_app::ports::Consensus;
 use hyperion_vault_app::secrets::purge::Purge;
-use hyperion_vault_app::secrets::{MoveCopyPermits, NewSecret, NewSecretValue, Secrets};
+use hyperion_vault_app::secrets::{NewSecret, NewSecretValue, Secrets};
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_audit::{Action as AuditAction, AuditConfig, AuditContext, AuditLog};
 use hyperion_vault_core::name::{SecretName, TokenName};
 use hyperion_vault_core::policy::{Action, Operation, Principal, Role, SecretPermit};
 use hyperion_vault_core::secret::{Secret, SecretId, SecretKind};
-use hyperion_vault_core::state::command::{InitializeCluster, RaiseFeatureLevel, StageCopy};
+use hyperion_vault_core::state::command::StageCopy;
 use hyperion_vault_core::state::table::{purge_due, secrets};
-use hyperion_vault_core::state::{Command, Effect, FEATURE_LEVEL, HISTORY_SINCE, Outcome};
+use hyperion_vault_core::state::{Command, Effect, FEATURE_LEVEL, Outcome};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_crypto::Plaintext;
@@ -43,10 +43,8 @@ struct Node {
 
 impl Node {
     /// Creates a single-node cluster with one secret and no retention of deleted secrets.
-    async fn at_level(level: u32) -> Node {
-        let (dir, member) = (TempDir::new().unwrap(), Arc::new(Member::default()));
-        member.apply(Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] }));
-        member.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level }));
+    async fn new() -> Node {
+        let (dir, member) = (TempDir::new().unwrap(), Arc::new(Member::at_level(FEATURE_LEVEL)));
         let audit_path = log_path(dir.path());
         let audit = Arc::new(open(&AuditConfig::at(&audit_path)));
         // Purging follows the clock, and the member dates each command a millisecond after the last.
@@ -100,27 +98,8 @@ fn permit(action: impl Into<Operation>, secret: &str) -> SecretPermit {
 }
 
 #[tokio::test]
-async fn requires_history_feature_level() {
-    let node = Node::at_level(HISTORY_SINCE - 1).await;
-    // Skip the wait for the feature level to rise.
-    tokio::time::pause();
-    let permits = MoveCopyPermits {
-        read: permit(Action::Read, NAME),
-        delete: None,
-        undelete: None,
-        create: permit(Action::Create, "db/copy"),
-    };
-    let copied = node.secrets.relocate(&permits, None, &mut node.audit_context()).await.map(drop);
-    for result in [node.delete().await, copied] {
-        let Err(AppError::Conflict(message)) = result else { panic!("{result:?}") };
-        assert!(message.starts_with("all nodes must run this version first"), "{message}");
-    }
-    assert!(node.secret().is_some());
-}
-
-#[tokio::test]
 async fn purges_and_audits_deleted_secret() {
-    let node = Node::at_level(FEATURE_LEVEL).await;
+    let node = Node::new().await;
     node.delete().await.unwrap();
     assert_eq!(node.secret(), None);
     assert_eq!(purge_due::first(&*node.member.view(), 9).unwrap().len(), 1);
@@ -131,7 +110,7 @@ async fn purges_and_audits_deleted_secret() {
 
 #[tokio::test]
 async fn purges_abandoned_copy() {
-    let node = Node::at_level(FEATURE_LEVEL).await;
+    let node = Node::new().await;
     let staged = node.member.apply(Command::StageCopy(StageCopy {
         source: name(NAME),
         source_id: node.secret().unwrap().id,

@@ -12,9 +12,9 @@ use hyperion_vault_app::secrets::{FailedAttempt, RotationDependencies};
 use hyperion_vault_audit::{Outcome, Query};
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::secret::Secret;
-use hyperion_vault_core::state::command::{InitializeCluster, RaiseFeatureLevel, Setting, UpdateSecret};
+use hyperion_vault_core::state::Command;
+use hyperion_vault_core::state::command::{Setting, UpdateSecret};
 use hyperion_vault_core::state::table::secrets;
-use hyperion_vault_core::state::{Command, FEATURE_LEVEL};
 use hyperion_vault_core::target::{DatabaseIdentifier, Target, TargetText};
 use hyperion_vault_crypto::{Plaintext, SecretPayload};
 use hyperion_vault_fixtures::entropy::TestEntropy;
@@ -142,8 +142,6 @@ impl TestEnv {
 
     async fn with(target: &TargetText<'_>) -> TestEnv {
         let vault = Vault::new();
-        vault.apply(Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] })).await;
-        vault.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL })).await;
         vault.create(NAME, user_pass(Some("app"), "first")).await.unwrap();
         let database = Arc::new(Database::default());
         database.set("app", "first");

@@ -11,7 +11,7 @@ use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::{SecretName, TokenName};
 use hyperion_vault_core::policy::{Principal, Role, Watcher};
 use hyperion_vault_core::secret::SecretId;
-use hyperion_vault_core::state::command::{InitializeCluster, KeepChanges, RaiseFeatureLevel, SetHistory};
+use hyperion_vault_core::state::command::{KeepChanges, SetHistory};
 use hyperion_vault_core::state::{Command, FEATURE_LEVEL};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token::TokenFingerprint;
@@ -25,9 +25,7 @@ use crate::fixtures::consensus::Member;
 const KEEP: u64 = 1_200;
 
 fn start() -> (Arc<Member>, Arc<Watches>) {
-    let member = Arc::new(Member::default());
-    member.apply(Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] }));
-    member.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL }));
+    let member = Arc::new(Member::at_level(FEATURE_LEVEL));
     member.apply(Command::KeepChanges(KeepChanges { keep: KEEP }));
     let replica = Arc::new(Replica::new(Arc::clone(&member) as Arc<_>, MockClock::new()));
     let limits = WatchLimits { watches_max: 2, keep_alive: Duration::from_secs(10) };

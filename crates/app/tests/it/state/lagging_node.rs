@@ -22,8 +22,7 @@ use hyperion_vault_core::history::VersionState;
 use hyperion_vault_core::name::{RoleName, SecretName, TokenName};
 use hyperion_vault_core::policy::{Action, Operation, Principal, Role, SecretPermit};
 use hyperion_vault_core::secret::{SecretKind, VersionNumber};
-use hyperion_vault_core::state::command::{InitializeCluster, RaiseFeatureLevel};
-use hyperion_vault_core::state::{Command, FEATURE_LEVEL};
+use hyperion_vault_core::state::FEATURE_LEVEL;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_crypto::{DataKey, IntegrityKey, MasterKey, Plaintext, SecretPayload};
@@ -130,8 +129,7 @@ impl Node {
 
 /// Returns two followers with the same state.
 fn two_nodes() -> (Node, Node) {
-    let leader = Member::default();
-    leader.apply(Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] }));
+    let leader = Member::at_level(FEATURE_LEVEL);
     (Node::new(leader.peer(2)), Node::new(leader.peer(3)))
 }
 
@@ -265,7 +263,6 @@ async fn audits_actual_deleted_version() {
 #[tokio::test]
 async fn destroys_remotely_superseded_version() {
     let (local, remote) = two_nodes();
-    local.member.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL }));
     local.create(SecretKind::Manual, "pasted by mistake").await.unwrap();
     remote.update("b", None).await.unwrap();
     let name = SecretName::parse(NAME).unwrap();

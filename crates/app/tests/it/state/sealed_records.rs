@@ -21,7 +21,7 @@ use hyperion_vault_core::state::command::{
 use hyperion_vault_core::state::table::meta::WrappedIntegrityKey;
 use hyperion_vault_core::state::table::policies::StoredPolicy;
 use hyperion_vault_core::state::table::{cluster_settings, policies, secrets};
-use hyperion_vault_core::state::{Command, Outcome, Refusal, SEALED_ROWS_SINCE};
+use hyperion_vault_core::state::{Command, FEATURE_LEVEL, Outcome, Refusal, SEALED_ROWS_SINCE};
 use hyperion_vault_core::target::{Target, TargetText};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_fixtures::clock::MockClock;
@@ -42,7 +42,7 @@ struct Vault {
 }
 
 impl Vault {
-    /// Writes rows as the previous release did, and then completes the upgrade.
+    /// Writes rows as a release before 0.4.0 did, and then completes the upgrade.
     async fn upgraded() -> Vault {
         let (env, clock) = (TestEnv::new(), MockClock::new());
         env.disk.apply(Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] }));
@@ -50,9 +50,9 @@ impl Vault {
         let node = restarted(&env).await;
         let vault = Vault { keys: replacement(&env, &node, &clock), env, node, clock };
         for command in [vault.policy("p", "# text"), vault.app_role("old", "the id"), secret(1), secret(2)] {
-            vault.change(command).await.unwrap();
+            assert!(matches!(vault.env.disk.apply(command), Outcome::Applied(_)));
         }
-        vault.env.disk.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: SEALED_ROWS_SINCE }));
+        vault.env.disk.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL }));
         vault
     }
 

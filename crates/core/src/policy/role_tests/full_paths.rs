@@ -6,8 +6,7 @@ use crate::engine_row::EngineKind;
 use crate::mount::{KvVersion, MountPath};
 use crate::permissions::Permissions;
 use crate::policy::AclMounts;
-use crate::state::Command;
-use crate::state::command::{IssueToken, SetRules};
+use crate::state::command::IssueToken;
 
 fn mounts() -> [KvMount; 4] {
     let mount = |id, path, version, engine: Option<&str>| KvMount {
@@ -99,8 +98,8 @@ fn rule_keeps_its_kind_in_storage() {
     let roles =
         [rules(&[(Action::Read, "/a/*")]), vec![full(Action::Read, "/a/*")]].map(|rules| role(false, rules));
     assert_ne!(roles[0].mac_input(), roles[1].mac_input());
-    for (role, (encoded, level, reaches)) in
-        roles.into_iter().zip([("818204642f612f2a", 1, false), ("81820481642f612f2a", 14, true)])
+    for (role, (encoded, reaches)) in
+        roles.into_iter().zip([("818204642f612f2a", false), ("81820481642f612f2a", true)])
     {
         assert_eq!(hex::encode(minicbor::to_vec(&role.rules).unwrap()), encoded);
         assert_eq!(minicbor::decode::<Vec<Rule>>(&hex::decode(encoded).unwrap()).unwrap(), role.rules);
@@ -109,17 +108,15 @@ fn rule_keeps_its_kind_in_storage() {
                 .has_access_under("a/"),
             reaches
         );
-        let command = SetRules { name: role.name, rules: role.rules, mac: None, created_at: None };
-        assert_eq!(Command::SetRules(command).level(), level);
     }
 }
 
 #[test]
 fn reference_keeps_its_kind_in_storage() {
     let (one, mut inputs) = (["a".to_owned()], std::collections::BTreeSet::new());
-    let cases: [(&[String], &[String], _, _); 3] =
-        [(&one, &[], "6161", 1), (&[], &one, "8280816161", 14), (&one, &one, "82816161816161", 14)];
-    for (roles, policies, encoded, level) in cases {
+    let cases: [(&[String], &[String], _); 3] =
+        [(&one, &[], "6161"), (&[], &one, "8280816161"), (&one, &one, "82816161816161")];
+    for (roles, policies, encoded) in cases {
         let permissions = Permissions::parse(roles, policies).unwrap();
         assert_eq!(hex::encode(minicbor::to_vec(&permissions).unwrap()), encoded);
         assert_eq!(minicbor::decode::<Permissions>(&hex::decode(encoded).unwrap()).unwrap(), permissions);
@@ -127,6 +124,5 @@ fn reference_keeps_its_kind_in_storage() {
         let issue =
             IssueToken { name, permissions, fingerprint, allowed_ips: None, expires_at: None, mac: None };
         assert!(inputs.insert(issue.mac_input()));
-        assert_eq!(Command::IssueToken(issue).level(), level);
     }
 }

@@ -5,9 +5,10 @@ use minicbor::{Decode, Decoder, Encode};
 
 use super::{Command, ReserveUse, conditional};
 use crate::auth::SettingKind;
-use crate::project::PROJECTS_SINCE;
 use crate::state::apply::dispatch;
-use crate::state::{Effect, Outcome, Overlay, Rows, RowsMut, SAFE_DEFAULTS_SINCE, StateFault};
+use crate::state::{
+    Effect, FIRST_FEATURE_LEVEL, Outcome, Overlay, Rows, RowsMut, SAFE_DEFAULTS_SINCE, StateFault,
+};
 use crate::time::Timestamp;
 
 /// The number of [`Command::Batch`] in the encoding.
@@ -96,7 +97,7 @@ impl Batch {
     }
 
     pub(super) fn level(&self) -> u32 {
-        let own = if self.undeletes() { SAFE_DEFAULTS_SINCE } else { PROJECTS_SINCE };
+        let own = if self.undeletes() { SAFE_DEFAULTS_SINCE } else { FIRST_FEATURE_LEVEL };
         self.steps.iter().map(Command::level).fold(own, u32::max)
     }
 
@@ -144,7 +145,6 @@ mod tests {
         let bytes = minicbor::to_vec(&batch).unwrap();
         assert_eq!(hex::encode(&bytes), "8218b4818181820981816161");
         assert_eq!(minicbor::decode::<Command>(&bytes).unwrap(), batch);
-        assert_eq!(batch.level(), 16);
         for inner in [batch, Command::Conditional(step.into())] {
             assert_eq!(Batch::new(vec![inner.clone()]), None);
             let bytes = minicbor::to_vec(Batch { steps: vec![inner] }).unwrap();

@@ -13,7 +13,7 @@ use crate::state::command::{
     BeginRestore, BeginRewrap, CreateSecret, DeleteSecret, EndRewrap, InitializeCluster, KeyCommand,
     Proposal, RaiseFeatureLevel,
 };
-use crate::state::table::branch_keys::{BRANCH_KEYS_SINCE, Conversion};
+use crate::state::table::branch_keys::Conversion;
 use crate::state::table::wraps;
 use crate::time::{Seconds, Timestamp};
 use crate::wrap::{WrapEpoch, wrapped_fingerprint};
@@ -72,7 +72,7 @@ impl Vault {
     fn new() -> Vault {
         let mut vault = Vault { rows: BTreeMap::new() };
         vault.run(Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] })).unwrap();
-        vault.run(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: BRANCH_KEYS_SINCE })).unwrap();
+        vault.run(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: 15 })).unwrap();
         vault
     }
 
@@ -151,7 +151,6 @@ fn encoding_is_stable() {
     let golden = include_str!("../../../tests/vectors/branch_key_commands.hex");
     let mut lines = String::new();
     for command in commands.map(command) {
-        assert_eq!(command.level(), BRANCH_KEYS_SINCE);
         lines.extend(minicbor::to_vec(&command).unwrap().iter().map(|byte| format!("{byte:02x}")));
         lines.push('\n');
     }

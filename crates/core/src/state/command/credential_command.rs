@@ -117,7 +117,6 @@ mod tests {
                 restore: Some([7; 16]),
                 step,
             }));
-            assert_eq!(command.level(), 17);
             assert_eq!(encoded(command), format!("8218a08182098182ID{expected}"));
         }
         let check = CredentialCheck { id: role(), since: NOW, is_rejected: true, tried: Some(5) };

@@ -1,4 +1,4 @@
-//! The commands of secrets engines, which need at least feature level [`ENGINES_SINCE`](crate::state::ENGINES_SINCE).
+//! The commands of secrets engines, which need at least feature level 13.
 
 use minicbor::{Decode, Encode};
 
@@ -35,11 +35,6 @@ pub enum RowPurpose {
     /// Removes access by adding rows, at most once for each certificate.
     #[n(2)]
     Revocation,
-}
-
-impl RowPurpose {
-    /// The feature level of [`EngineCommand::ChangeRowsFor`].
-    pub const SINCE: u32 = 14;
 }
 
 impl EngineCommand {

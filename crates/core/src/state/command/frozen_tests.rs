@@ -77,7 +77,7 @@ impl Cluster {
 
     /// Applies the command if the feature level allows it.
     fn run(&mut self, command: Command) {
-        if command.level() > self.level {
+        if introduced(&command) > self.level {
             return;
         }
         let proposal = Proposal { stamp: Timestamp::from_unix_ms(self.now_ms), command, origin: None };
@@ -189,6 +189,25 @@ impl Cluster {
             failed: 0,
         }));
         self.run(Command::EndRewrap(EndRewrap { pass }));
+    }
+}
+
+/// The level from which a release proposed one of the commands of this test.
+fn introduced(command: &Command) -> u32 {
+    match command {
+        Command::BeginRewrap(_) | Command::RewrapKeys(_) | Command::EndRewrap(_) => 3,
+        Command::PrepareRotation(_)
+        | Command::BeginAttempt(_)
+        | Command::PromoteVersion(_)
+        | Command::FailRotation(_)
+        | Command::ExpediteRotation(_) => TARGETS_SINCE,
+        Command::BeginRestore(_)
+        | Command::StageRecords(_)
+        | Command::SwitchRestore(_)
+        | Command::AbandonRestore(_)
+        | Command::SweepRestore(_) => 6,
+        Command::AdoptPassword(_) | Command::ConfirmVersion(_) => 8,
+        _ => FIRST_FEATURE_LEVEL,
     }
 }
 

@@ -71,7 +71,6 @@ fn level_4_encoding_is_stable() {
     let encoded: Vec<String> =
         level_4_additions().iter().map(|proposal| hex::encode(proposal.encode().unwrap())).collect();
     assert_eq!(encoded, expected, "\n{}\n", encoded.join("\n"));
-    assert!(level_4_additions().iter().all(|proposal| proposal.command.level() == 4));
 }
 
 #[test]
@@ -80,7 +79,6 @@ fn level_5_encoding_is_stable() {
     let encoded: Vec<String> =
         level_5_additions().iter().map(|proposal| hex::encode(proposal.encode().unwrap())).collect();
     assert_eq!(encoded, expected, "\n{}\n", encoded.join("\n"));
-    assert!(level_5_additions().iter().all(|proposal| proposal.command.level() == 5));
 }
 
 #[test]
@@ -89,7 +87,6 @@ fn level_6_encoding_is_stable() {
     let encoded: Vec<String> =
         level_6_additions().iter().map(|proposal| hex::encode(proposal.encode().unwrap())).collect();
     assert_eq!(encoded, expected, "\n{}\n", encoded.join("\n"));
-    assert!(level_6_additions().iter().all(|proposal| proposal.command.level() == 6));
 }
 
 #[test]
@@ -98,7 +95,6 @@ fn level_8_encoding_is_stable() {
     let encoded: Vec<String> =
         level_8_additions().iter().map(|proposal| hex::encode(proposal.encode().unwrap())).collect();
     assert_eq!(encoded, expected, "\n{}\n", encoded.join("\n"));
-    assert!(level_8_additions().iter().all(|proposal| proposal.command.level() == 8));
 }
 
 #[test]

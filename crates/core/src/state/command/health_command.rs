@@ -126,7 +126,6 @@ mod tests {
             (HealthCommand::RecordStore(store), "82038183616c0182096166"),
         ] {
             let command = Command::Health(command);
-            assert_eq!(command.level(), 16);
             assert_eq!(hex::encode(minicbor::to_vec(command).unwrap()), format!("8218a081{expected}"));
         }
     }
@@ -136,7 +135,6 @@ mod tests {
         let record =
             |revision, sealed: &[u8]| ProblemRecord { node: Some(2), revision, sealed: sealed.to_vec() };
         let command = Command::Health(HealthCommand::RecordProblems(record(1, b"a")));
-        assert_eq!(command.level(), 17);
         assert_eq!(hex::encode(minicbor::to_vec(command).unwrap()), "8218a0818204818302014161");
         assert_eq!(ProblemRecord::context(Some(2)), b"\x20\x01open_problems\0\0\0\0\0\0\0\x02");
 

@@ -1,4 +1,4 @@
-//! Golden encodings and feature level checks for version history.
+//! Golden encodings for version history.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
@@ -24,17 +24,6 @@ use crate::time::Seconds;
 
 const ID: SecretId = SecretId::from_bytes([7; 16]);
 const AT: Timestamp = Timestamp::from_unix_ms(7);
-
-/// The test vectors of earlier levels, one proposal per line.
-const EARLIER: [&str; 7] = [
-    include_str!("../../../tests/vectors/commands_level_1.txt"),
-    include_str!("../../../tests/vectors/commands_level_2.txt"),
-    include_str!("../../../tests/vectors/commands_level_3.txt"),
-    include_str!("../../../tests/vectors/commands_level_4.txt"),
-    include_str!("../../../tests/vectors/commands_level_5.txt"),
-    include_str!("../../../tests/vectors/commands_level_6.txt"),
-    include_str!("../../../tests/vectors/commands_level_8.txt"),
-];
 
 fn author() -> Option<Author> {
     Some(Author::parse("ada").unwrap())
@@ -208,7 +197,6 @@ fn level_9_encoding_is_stable() {
     let written: Vec<_> = written.collect();
     let encoded: Vec<_> = written.iter().map(|proposal| hex::encode(proposal.encode().unwrap())).collect();
     assert_eq!(encoded, expected, "\n{}\n", encoded.join("\n"));
-    assert!(written.iter().all(|proposal| proposal.command.level() == HISTORY_SINCE));
     let read = expected.into_iter().map(|line| Proposal::decode(&hex::decode(line).unwrap()).unwrap());
     assert_eq!(read.collect::<Vec<_>>(), written);
 }
@@ -229,55 +217,6 @@ fn history_row_encoding_is_stable() {
     let new: Vec<_> = new.flat_map(|(key, row)| [hex::encode(key), hex::encode(row)]).collect();
     let expected = lines(include_str!("../../../tests/vectors/rows_level_9.txt"));
     assert_eq!(new, expected, "\n{}\n", new.join("\n"));
-}
-
-/// Many commands contain names, and an older member halts on a name that it cannot parse.
-#[test]
-fn extended_names_require_level_9() {
-    let mut met = 0;
-    for (old, new) in [("db/pw", "db ü"), ("db/admin", "ü/admin"), ("db/*", "ü/*"), ("db/pw", "db:pw")] {
-        assert_eq!(old.len(), new.len());
-        for line in EARLIER.into_iter().flat_map(lines) {
-            let renamed = line.replace(&hex::encode(old), &hex::encode(new));
-            let [before, after] = [line, renamed.as_str()]
-                .map(|line| Proposal::decode(&hex::decode(line).unwrap()).unwrap().command);
-            let expected = if before == after { before.level() } else { HISTORY_SINCE };
-            assert!(before.level() < HISTORY_SINCE);
-            assert_eq!(after.level(), expected, "{after:?}");
-            met += usize::from(before != after);
-        }
-    }
-    assert!(met > 40, "{met}");
-}
-
-#[test]
-fn history_fields_require_level_9() {
-    let plain = CreateSecret { format: SecretFormat::Opaque, author: None, history: None, ..create() };
-    assert_eq!(Command::CreateSecret(plain.clone()).level(), 1);
-    let large = SealedVersion { ciphertext: vec![0; 2 * 65_536 + 23], ..sealed(1) };
-    for new in [
-        CreateSecret { format: SecretFormat::Map, ..plain.clone() },
-        CreateSecret { author: author(), ..plain.clone() },
-        CreateSecret { history: Some(HistorySettings::default()), ..plain.clone() },
-        CreateSecret { sealed: large.clone(), ..plain },
-    ] {
-        assert_eq!(Command::CreateSecret(new).level(), HISTORY_SINCE);
-    }
-    let metadata = UpdateSecret { author: None, versions_max: None, ..update() };
-    assert_eq!(Command::UpdateSecret(metadata.clone()).level(), 1);
-    for new in [
-        UpdateSecret { author: author(), ..metadata.clone() },
-        UpdateSecret { versions_max: Some(Setting::Clear), ..metadata.clone() },
-        UpdateSecret { sealed: Some(large), ..metadata },
-    ] {
-        assert_eq!(Command::UpdateSecret(new.clone()).level(), HISTORY_SINCE);
-        let adopt = AdoptPassword { change: new, number: VersionNumber::FIRST };
-        assert_eq!(Command::AdoptPassword(adopt).level(), HISTORY_SINCE);
-    }
-    for record in records() {
-        let stage = StageRecords { id: [0; 16], chunk: 0, records: vec![record] };
-        assert_eq!(Command::StageRecords(stage).level(), HISTORY_SINCE);
-    }
 }
 
 /// A record that does not fit in a log entry could not be restored.

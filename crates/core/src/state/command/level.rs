@@ -1,7 +1,8 @@
 //! The feature level that each command requires. Older members would halt on an unknown command, or diverge by ignoring
 //! an unknown field.
 //!
-//! The submodules list every field of every command, so a new field does not compile until it is listed too.
+//! The submodules list every field of every command, so a new field does not compile until it is listed too. They give
+//! levels up to the floor only for the commands that are [allowed below it](Command::is_allowed_below_floor).
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -13,9 +14,28 @@ mod settings;
 
 use super::{ChangeFacts, Command};
 use crate::state::feature_level::FIRST_FEATURE_LEVEL;
-use crate::state::table::facts::FACTS_SINCE;
 
 impl Command {
+    /// Whether a use case may propose the command below the floor: it starts a cluster, or lets an admin log in or out.
+    #[must_use]
+    pub fn is_allowed_below_floor(&self) -> bool {
+        matches!(
+            self.inner(),
+            Command::InitializeCluster(_)
+                | Command::InstallIntegrityKey(_)
+                | Command::Bootstrap(_)
+                | Command::RecoverAdmin(_)
+                | Command::RevokeToken(_)
+                | Command::IssueServiceToken(_)
+                | Command::LoginWithSecretId(_)
+                | Command::UseServiceToken(_)
+                | Command::RevokeServiceToken(_)
+                | Command::ChangeIdentities(_)
+                | Command::PutOneTime(_)
+                | Command::TakeOneTime(_)
+        )
+    }
+
     /// The feature level that the cluster must have reached before the command may be proposed.
     #[must_use]
     pub fn level(&self) -> u32 {
@@ -85,7 +105,7 @@ impl Command {
             Command::KeepChanges(command) => command.level(),
             Command::ChangeIdentities(command) => command.level(),
             Command::Engine(command) => command.level(),
-            Command::ChangeFacts(ChangeFacts { put: _, remove: _ }) => FACTS_SINCE,
+            Command::ChangeFacts(ChangeFacts { put: _, remove: _ }) => FIRST_FEATURE_LEVEL,
             Command::Usage(command) => command.level(),
             Command::EndFallback(command) => command.level(),
             Command::RequestCompaction(command) => command.level(),
@@ -129,14 +149,15 @@ const fn since(level: u32, is_used: bool) -> u32 {
 /// Implements [`Level`] for structs, each written as `Type(the level that introduced it) { all of its fields }`.
 ///
 /// `field => level` gives the level that the field's value requires. A field may go without one only if it is as old as
-/// its struct, has no effect below its level, or is set only after its proposer has checked the level.
+/// its struct, has no effect below its level, or is set only after its proposer has checked the level. A struct or field
+/// needs none if the floor covers it.
 macro_rules! levels {
-    ($($type:ident($introduced:expr) { $($field:ident $(=> $level:expr)?),* $(,)? })*) => {$(
+    ($($type:ident $(($introduced:expr))? { $($field:ident $(=> $level:expr)?),* $(,)? })*) => {$(
         impl Level for $type {
             fn level(&self) -> u32 {
                 let $type { $($field),* } = self;
                 $(let _ = $field;)*
-                $introduced $($(.max($level))?)*
+                FIRST_FEATURE_LEVEL $(.max($introduced))? $($(.max($level))?)*
             }
         }
     )*};

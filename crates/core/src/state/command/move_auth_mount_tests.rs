@@ -106,7 +106,6 @@ fn encoding_is_stable() {
     assert_eq!(hex::encode(minicbor::to_vec(staged).unwrap()), "850701050280");
     let moved = hex::encode(minicbor::to_vec(method().moved_from(&name("a"))).unwrap());
     assert_eq!(moved, format!("870250{}60f6f6f6816161", "02".repeat(16)));
-    assert_eq!([command.level(), Command::PutClusterSetting(put("b", "")).level()], [17, 17]);
 }
 
 #[test]

@@ -17,9 +17,6 @@ pub struct QueueRevocations {
 }
 
 impl QueueRevocations {
-    /// The feature level of this command.
-    pub const SINCE: u32 = 15;
-
     pub(in crate::state) fn apply(
         &self,
         now: Timestamp,

@@ -222,7 +222,7 @@ fn level_11_encoding_is_stable() {
     let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let copy = format!("8250{}4405050505", "01".repeat(16));
     let expected = format!("821851818281846161015818{}{copy}{copy}", "03".repeat(24));
-    assert_eq!((hex(&minicbor::to_vec(&command).unwrap()), command.level()), (expected, 11));
+    assert_eq!(hex(&minicbor::to_vec(&command).unwrap()), expected);
 
     let sealed = SealedVersion {
         recovery: Some(Box::new(recovery_copy(1))),
@@ -230,9 +230,6 @@ fn level_11_encoding_is_stable() {
     };
     assert!(hex(&minicbor::to_vec(&sealed).unwrap()).ends_with(&format!("f6{copy}")));
     assert_eq!(hex(&sealed.group().id()), "a399adb2068be315d10d421e4ac0c9a6");
-    let (id, expected) = (SecretId::from_bytes([7; 16]), VersionNumber::FIRST);
-    let rotate = RotateSecret { name: name("a"), id, expected, sealed, author: None };
-    assert_eq!(Command::RotateSecret(rotate).level(), 11);
 }
 
 #[test]

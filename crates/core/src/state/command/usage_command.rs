@@ -35,16 +35,6 @@ pub enum UsageCommand {
 }
 
 impl UsageCommand {
-    /// Whether it needs feature level [`RECORD_OWNERS_SINCE`](crate::state::RECORD_OWNERS_SINCE).
-    pub(super) fn names_records(&self) -> bool {
-        match self {
-            UsageCommand::Assign(items) | UsageCommand::Reclaim(items) | UsageCommand::Free(items) => {
-                items.iter().any(Item::is_record)
-            }
-            UsageCommand::SetQuotas(_) | UsageCommand::Sweep(_) => false,
-        }
-    }
-
     pub(in crate::state) fn apply(
         &self,
         now: Timestamp,

@@ -49,7 +49,6 @@ fn records_nothing_until_every_member_does() {
     vault.create("a", 1).unwrap();
     changes::mark_restored(&mut vault.rows, Timestamp::EPOCH).unwrap();
     assert_eq!(changes::bounds(&vault.rows), Ok(changes::Bounds::default()));
-    assert_eq!(Command::KeepChanges(KeepChanges { keep: 1 }).level(), WATCH_SINCE);
     vault.raise(WATCH_SINCE);
     vault.write("a", 2).unwrap();
     assert_eq!(vault.changes(), ["updated a 2"]);

@@ -10,8 +10,6 @@ use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 use crate::wrap::{BranchKeyId, WrapEpoch};
 
-/// The first feature level with branch keys.
-pub const BRANCH_KEYS_SINCE: u32 = 15;
 /// Maximum number of stored branch keys. Only restores can come near it.
 pub const BRANCH_KEYS_MAX: usize = 64;
 

@@ -11,9 +11,6 @@ use crate::secret::Secret;
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 
-/// The first feature level with these rows.
-pub const CREDENTIAL_CHECKS_SINCE: u32 = 17;
-
 const CHECK: &[u8] = b"credential_check/";
 const COVERAGE: &[u8] = b"credential_check_coverage";
 
@@ -117,7 +114,7 @@ pub(crate) fn doubt(rows: &mut dyn RowsMut, id: CredentialId, now: Timestamp) ->
 }
 
 /// Lists the secrets of a folder that is being restored, so that the leader need not list the whole vault. This does
-/// nothing while an earlier restore is not covered, and so nothing below [`CREDENTIAL_CHECKS_SINCE`].
+/// nothing while an earlier restore is not covered, and so nothing below feature level 17.
 pub(crate) fn cover_folder(
     rows: &mut dyn RowsMut,
     restore: RestoreId,

@@ -10,10 +10,6 @@ use crate::state::sealed::Domain;
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 
-/// The first feature level with these rows.
-pub const HEALTH_SINCE: u32 = 16;
-/// The first feature level with a [`ProblemRecord`].
-pub const OPEN_PROBLEMS_SINCE: u32 = 17;
 /// Far more than a cluster has members. The leader deletes the records of former members.
 const PROBLEM_RECORDS_MAX: usize = 256;
 pub const SILENCES_MAX: usize = 200;

@@ -9,9 +9,6 @@ use crate::time::Timestamp;
 
 const RESTORE: &[u8] = b"restore";
 
-/// The first feature level at which a restore can select exactly one secret.
-pub const EXACT_RESTORE_SINCE: u32 = 18;
-
 /// Random ID of a restore.
 pub type RestoreId = [u8; 16];
 
@@ -46,7 +43,7 @@ pub struct Staging {
     /// When the latest chunk was staged, or the start time if there is none yet.
     #[n(4)]
     pub last_chunk_at: Timestamp,
-    /// `Some(true)` if `prefix` is a whole name, which selects no longer one. Requires [`EXACT_RESTORE_SINCE`].
+    /// `Some(true)` if `prefix` is a whole name, which selects no longer one. Requires feature level 18.
     #[n(5)]
     pub is_exact: Option<bool>,
 }

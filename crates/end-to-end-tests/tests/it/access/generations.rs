@@ -1,12 +1,11 @@
 //! Offboarding follows credentials that were made with credentials, and lists those that were typed into settings.
 
-use hyperion_vault_api::time::parse_rfc3339;
 use hyperion_vault_fixtures::port::free_port;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
 use super::offboarding::{CLEAN_UP, items, offboard, with_ada};
-use super::{get_as, log_in, post, post_as, put_secret, start, status, user};
+use super::{get_as, log_in, post, post_as, put_secret, start, status};
 use crate::backup::{backup, restore};
 use crate::engines::{audit_records, create_token};
 use crate::vault::{ADMIN, Vault};
@@ -305,30 +304,5 @@ async fn keeps_an_outside_credential_that_was_written_many_times() {
         let report = offboard(&vault).await;
         let is_open = |one: &Value| one["id"] == format!("/auth/{method}/config") && one["settled"] == false;
         assert!(report["exposure"]["verdicts"].as_array().unwrap().iter().any(is_open), "{report}");
-    }
-}
-
-/// Regression test: orphan tokens without a recorded creator were dated at the start of the unrecorded period.
-#[tokio::test]
-async fn tokens_without_a_recorded_creator_are_dated_at_their_creation() {
-    // This level has no access record.
-    let old = Vault::start(&[("VAULT_READ_AUTH", "token"), ("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", "15")]);
-    post(&old, "sys/auth/userpass", json!({"type": "userpass"})).await;
-    let ada = user(&old, "ada", json!({"token_roles": "admin"})).await;
-    let orphan = post_as(&old, &ada, "auth/token/create-orphan", json!({}), 200).await;
-    let orphan = orphan["auth"]["client_token"].as_str().unwrap();
-    let child = create_token(&old, orphan, json!({})).await;
-    let vault = start();
-    assert_eq!(restore(&vault, "", backup(&old).await).await.status(), 204);
-
-    let report = offboard(&vault).await;
-    let listed = report["exposure"]["items"].as_array().unwrap();
-    let time = |text: &Value| parse_rfc3339(text.as_str().unwrap()).unwrap();
-    for token in [orphan, &child] {
-        let id = id_of(&old, token).await;
-        let item = listed.iter().find(|item| item["id"] == id).unwrap_or_else(|| panic!("{id}: {report}"));
-        let issued_at = get_as(&old, token, "auth/token/lookup-self").await["data"]["issue_time"].take();
-        assert_eq!(item["state"], "unverified");
-        assert_eq!(time(&item["last_seen_at"]), time(&issued_at));
     }
 }

@@ -1,6 +1,5 @@
 //! No frontend gets around a rule that requires response wrapping.
 
-use hyperion_vault_core::policy::WRAPPING_LIMITS_SINCE;
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -83,13 +82,4 @@ async fn a_token_keeps_its_limits_where_reads_need_none() {
         output.stdout.is_empty() && String::from_utf8_lossy(&output.stderr).contains(LIMITS),
         "{output:?}"
     );
-}
-
-#[tokio::test]
-async fn limits_wait_until_every_node_can_enforce_them() {
-    let level = (WRAPPING_LIMITS_SINCE - 1).to_string();
-    let vault = Vault::start(&[("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", &level)]);
-    let request = vault.admin(Method::PUT, "/v1/sys/policies/acl/new");
-    let response = request.json(&json!({"policy": format!("path \"a\" {RULE}")})).send().await.unwrap();
-    assert!(response.text().await.unwrap().contains("all nodes must run this version first"));
 }

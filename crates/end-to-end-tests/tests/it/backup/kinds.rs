@@ -259,17 +259,6 @@ async fn a_mount_is_not_taken_for_another_clusters_namesake() {
     assert!(message.contains("restore the whole backup into an empty vault"), "{message}");
 }
 
-/// Regression test: a cluster that was too old to pause restored the backup anyway, and rotated the original's passwords.
-#[tokio::test]
-async fn a_cluster_that_cannot_pause_refuses() {
-    let old = [("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", "12")];
-    let source = Vault::start(&old);
-    let copy = Vault::start(&old);
-    create_managed(&source, "shop/db").await;
-    let message = refusal(restore(&copy, "", backup(&source).await).await, 409).await;
-    assert!(message.contains("the cluster is at feature level 12"), "{message}");
-}
-
 /// Creates a secret whose target is never contacted.
 async fn create_managed(vault: &Vault, name: &str) {
     let target = json!({"type": "postgres", "hosts": ["127.0.0.1:1"]});

@@ -10,7 +10,6 @@ use crate::kms::kms_settings;
 use crate::vault::expect;
 
 pub(super) const BRANCH_KEYS: &str = "VAULT_KMS_BRANCH_KEYS";
-const LEVEL_OVERRIDE: &str = "HYPERION_VAULT_PRETEND_FEATURE_LEVEL";
 
 impl Cluster {
     async fn branch_keys(&self, id: u64) -> Value {
@@ -37,7 +36,7 @@ impl Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn waits_for_the_oldest_member_and_keeps_its_mode_while_settings_differ() {
+async fn keeps_its_mode_while_settings_differ() {
     let emulator = Emulator::start();
     let settings = kms_settings(&emulator, &emulator.create_key());
     let mut cluster = Cluster::prepare(3);
@@ -48,12 +47,9 @@ async fn waits_for_the_oldest_member_and_keeps_its_mode_while_settings_differ() 
         cluster.set(id, BRANCH_KEYS, "true");
         settings.iter().for_each(|(name, value)| cluster.set(id, name, value));
     }
-    cluster.set(3, LEVEL_OVERRIDE, "14");
     cluster.start_all().await;
     cluster.expect_one_cluster().await;
     let early = create_many(&cluster.client(), "early", 6, 3, 0).await;
-    assert_eq!(cluster.branch_keys(1).await["active_key_id"], Value::Null);
-    cluster.restart_with(3, |cluster| cluster.unset(3, LEVEL_OVERRIDE)).await;
     cluster.wait_branch_keys(true).await;
 
     // The node with the setting off wraps under the master key, and reads everything.

@@ -145,9 +145,3 @@ async fn cli_retries_write_whose_response_was_lost() {
     let output = put_with_lost_response(Vault::start(&[])).await;
     assert!(output.status.success(), "{output:?}");
 }
-
-#[tokio::test]
-async fn cli_does_not_retry_against_cluster_that_ignores_keys() {
-    let output = put_with_lost_response(Vault::start(&[("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", "9")])).await;
-    assert!(!output.status.success(), "{output:?}");
-}

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use hyperion_vault_fixtures::age::AgeKey;
 use hyperion_vault_fixtures::openbao::OpenBao;
 use hyperion_vault_fixtures::softhsm::SoftHsm;
 use reqwest::Method;
@@ -258,28 +257,4 @@ async fn replicas_behind_an_alias_are_one_key_and_a_new_target_waits_for_all() {
     .await;
     create_many(&cluster.client_for(&[leader]), "after", 1, 1, 0).await;
     assert_eq!(cluster.kms_status(leader).await["versions_by_key"], json!({key: 7, new: 1}));
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn recovery_copies_wait_for_the_oldest_member() {
-    const LEVEL_OVERRIDE: &str = "HYPERION_VAULT_PRETEND_FEATURE_LEVEL";
-    let mut cluster = Cluster::prepare(3);
-    let key = AgeKey::generate(&cluster.nodes[&1].home().join("recovery.key"));
-    (1..=3).for_each(|id| cluster.set(id, "VAULT_RECOVERY_RECIPIENTS", &key.recipient));
-    cluster.set(3, LEVEL_OVERRIDE, "10");
-    cluster.start_all().await;
-    cluster.expect_one_cluster().await;
-    let written = create_many(&cluster.client(), "early", 6, 3, 0).await;
-    assert_eq!(cluster.kms_status(1).await["recovery"]["covered_versions"], 0);
-
-    assert_eq!(cluster.terminate(3).await.code(), Some(0));
-    cluster.unset(3, LEVEL_OVERRIDE);
-    cluster.start_node(3).await;
-    for id in 1..=3 {
-        until("all is covered", async || {
-            (cluster.kms_status(id).await["recovery"]["complete"] == true).then_some(())
-        })
-        .await;
-    }
-    cluster.expect_equal_state(&written).await;
 }

@@ -91,12 +91,10 @@ async fn five_nodes_tolerate_two_failures() {
 async fn late_member_joins_after_formation() {
     let mut cluster = Cluster::prepare(5);
     (1..=4).for_each(|id| cluster.spawn(id));
-    for id in 1..=4 {
-        cluster.wait_ready(id).await;
-    }
-    let written = create_many(&cluster.client_for(&[1, 2, 3, 4]), "before", 10, 4, 0).await;
+    cluster.wait_status("the cluster has formed", |status| status.members().len() == 5).await;
     cluster.start_node(5).await;
     cluster.wait_voter(5).await;
+    let written = create_many(&cluster.client_for(&[1, 2, 3, 4]), "before", 10, 4, 0).await;
     let read: Value = expect(cluster.request(5, Method::GET, "/v1/secrets/before/0"), 200).await;
     assert_eq!(read["version"], 1);
     cluster.expect_equal_state(&written).await;

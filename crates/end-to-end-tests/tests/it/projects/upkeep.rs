@@ -176,13 +176,3 @@ async fn deleted_secrets_and_audit_history_follow_a_rename() {
     let shown = admin.holder("shop-prod-read").await.get("admin/renames/secret/store", 200).await;
     assert_eq!(shown.as_array().unwrap().len(), 1, "{shown}");
 }
-
-#[tokio::test]
-async fn a_rename_works_before_every_node_can_record_it() {
-    let vault = Vault::start(&[("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", "16")]);
-    let admin = Caller::admin(&vault);
-    admin.create("shop", &["dev"], 200).await;
-    admin.create_reader("shop-dev-read", &["shop/dev"], 201).await;
-    let renamed = admin.send("POST @/shop/rename", json!({"to": "store"}), 200).await;
-    assert_mentions(&renamed["warnings"], "not all nodes are upgraded");
-}

@@ -145,6 +145,9 @@ impl Parts {
     fn run_shared(&self, job: Arc<dyn Job>) -> BoxFuture<'static, ()> {
         let replica = self.replica.clone();
         Box::pin(async move {
+            while !job.runs_below_floor() && replica.has_floor() != Ok(true) {
+                sleep(PAUSE_MIN).await;
+            }
             let is_local = job.runs_on() == RunsOn::EveryNode;
             let pause_max = if is_local { PAUSE_MAX } else { LEADER_PAUSE_MAX };
             loop {

@@ -53,7 +53,6 @@ fn nothing_is_safe_with_a_blocker() {
         (|node, _| node.backup_problems.push(String::new()), "cannot read the scheduled backups"),
         (|_, facts| facts.is_staging = true, "being staged"),
         (|_, facts| facts.is_rewrapping = true, "rewrap pass"),
-        (|_, facts| facts.lacks_compaction = true, "all members"),
         (|_, facts| facts.compaction.unused.clear(), "since the last compaction"),
     ];
     for (change, blocker) in changes {

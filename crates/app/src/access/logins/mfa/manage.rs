@@ -9,9 +9,7 @@ use hyperion_vault_core::auth::{AuthName, ClusterSetting, GuardedBytes, MethodDa
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
 use hyperion_vault_core::limits::CLUSTER_SETTING_BYTES_MAX;
 use hyperion_vault_core::policy::{Permit, Principal, call};
-use hyperion_vault_core::state::ACCOUNTS_SINCE;
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
-use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::nulls;
@@ -234,10 +232,6 @@ impl Logins {
         let route = self.declaration(mounted.method()).route_for(SettingKind::Group);
         let name = text.get(mounted.name().as_str().len() + 1..).and_then(|name| route?.row_name(name).ok());
         let Some(name) = name else { return Ok(None) };
-        if meta::feature_level(&*self.replica.view())? < ACCOUNTS_SINCE {
-            let message = "all nodes must run this version before an enforcement can name a group mapping";
-            return Err(AppError::Conflict(message.to_owned()));
-        }
         let found = self.settings.get(mounted.name(), SettingKind::Group, &name)?;
         Ok(found.map(|_| format!("{}/{name}", mounted.mount().api_accessor())))
     }

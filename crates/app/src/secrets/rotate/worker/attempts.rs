@@ -153,7 +153,7 @@ impl RotationAttempts {
         let backoff = secret.rotation.as_ref().filter(|_| !self.awaits_kms(error));
         let failures = backoff.map_or(0, |rotation| rotation.failures);
         let retry_after_ms = retry_after_ms(failures, u64::from_be_bytes(random));
-        let command = self.secrets.failure_command(secret, attempt, error, retry_after_ms)?;
+        let command = Secrets::failure_command(secret, attempt, error, retry_after_ms);
         match self.replica.propose_recorded(InternalCall, command).await? {
             // With a pending version, the state accepts failures only from registered attempts. If there are fallbacks,
             // this was just a confirmation that raced with a rotation request.

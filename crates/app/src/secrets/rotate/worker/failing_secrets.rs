@@ -1,5 +1,5 @@
-//! Local backoff for rotation failures that cannot be replicated, because the feature level is too low or there is no
-//! quorum, and for those that would not happen on a node that can use the KMS.
+//! Local backoff for rotation failures that cannot be replicated, because there is no quorum, and for those that
+//! would not happen on a node that can use the KMS.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::auth::{
-    AppRole, AppRoleId, AuthMethod, AuthMount, AuthName, ClusterSetting, Group, InertChange, JwtRole,
-    SecretIdGrant, SettingKind, TokenRole, TokenSettings,
+    AppRole, AppRoleId, AuthMethod, AuthMount, AuthName, ClusterSetting, Group, SecretIdGrant, SettingKind,
+    TokenRole, TokenSettings,
 };
 use crate::limits::{CLUSTER_SETTING_BYTES_MAX, CLUSTER_SETTINGS_MAX, SECRET_IDS_MAX};
 use crate::state::table::cluster_settings::{self, StoredSetting};
@@ -25,25 +25,6 @@ pub(super) fn app_role(id: u8, role_id: &str) -> ClusterSetting {
         secret_id_uses_max: None,
         secret_id_allowed_ips: None,
     })
-}
-
-#[test]
-fn fields_that_older_builds_drop_need_level_11() {
-    let level = |role| {
-        let (setting, mac) = (ClusterSetting::JwtRole(role), GrantMac::from_bytes([0; 32]));
-        Command::PutClusterSetting(PutClusterSetting {
-            mount: name("jwt"),
-            name: name("ci"),
-            setting,
-            mac,
-            replaces: None,
-        })
-        .level()
-    };
-    let inert = InertChange(vec![("verbose_oidc_logging", Some("true".to_owned()))]).apply(None);
-    assert!(level(JwtRole::default()) < 11);
-    assert_eq!(level(JwtRole { inert, ..JwtRole::default() }), 11);
-    assert_eq!(level(JwtRole { clock_skew: Some(Seconds::ZERO), ..JwtRole::default() }), 11);
 }
 
 /// Returns a non-expiring secret ID for role 1, derived from `byte`.

@@ -229,7 +229,6 @@ fn kept_tables_outlast_a_purge_and_a_restore() {
     vault.overwrite(1, (0..5).map(in_table).collect());
     vault.run(Command::PutClusterSetting(put_mount(1, "db", Some(Timestamp::EPOCH), Some(MAC)))).unwrap();
     let purge = PurgeMount { id: MountId::Kv([1; 16]), kept_tables: Some(vec![0, 3]) };
-    assert_eq!(Command::PurgeMount(purge.clone()).level(), 16);
     for count in [3, 0] {
         assert_eq!(purge.is_finished(&vault.visible_rows()), Ok(count == 0));
         assert_eq!(vault.run(Command::PurgeMount(purge.clone())), Ok(Effect::Swept(count)));
@@ -347,7 +346,6 @@ fn level_13_encoding_is_stable() {
         Command::Engine(EngineCommand::SetPause(SetEnginePause::Resume)),
         Command::StageRecords(StageRecords { id: [2; 16], chunk: 0, records }),
     ];
-    assert!(commands.iter().all(|command| command.level() == 13));
     let mut encoded = Vec::from(commands.map(|command| hex::encode(minicbor::to_vec(command).unwrap())));
     encoded.push(hex::encode(associated_data(&released.id, &released.public).unwrap()));
     encoded.extend(rows.iter().map(|(key, value)| format!("{} {}", hex::encode(key), hex::encode(value))));
@@ -361,7 +359,6 @@ fn queued_revocation_makes_a_lease_due_and_stops_a_renewal_in_progress() {
     let revision = vault.commit(change(1, vec![lease("queued", None), lease("kept", None)])).unwrap();
     let leases = vec!["queued".to_owned(), "unknown".to_owned()];
     let queue = Command::Engine(EngineCommand::QueueRevocations(QueueRevocations { mount: [1; 16], leases }));
-    assert_eq!(queue.level(), 15);
     let encoded = hex::encode(minicbor::to_vec(&queue).unwrap());
     assert!(
         encoded.ends_with("820481825001010101010101010101010101010101826671756575656467756e6b6e6f776e"),
@@ -384,17 +381,14 @@ fn a_declared_purpose_decides_the_use_of_the_reserve() {
     use crate::state::command::RowPurpose::{Removal, Upkeep};
     let insert = put(RULES[0], "a", 0);
     let delete = RowStep { change: RowChange::Delete, ..insert.clone() };
-    for (purpose, steps, class, level) in [
-        (None, vec![insert.clone(), delete.clone()], ReserveUse::None, 13),
-        (Some(Removal), vec![insert.clone(), delete], ReserveUse::Removal, 14),
-        (Some(Removal), vec![insert.clone()], ReserveUse::None, 14),
-        (Some(Upkeep), vec![insert], ReserveUse::Upkeep, 14),
+    for (purpose, steps, class) in [
+        (None, vec![insert.clone(), delete.clone()], ReserveUse::None),
+        (Some(Removal), vec![insert.clone(), delete], ReserveUse::Removal),
+        (Some(Removal), vec![insert.clone()], ReserveUse::None),
+        (Some(Upkeep), vec![insert], ReserveUse::Upkeep),
     ] {
         let command = Command::Engine(EngineCommand::change_rows(purpose, change(1, steps)));
-        assert_eq!(
-            (command.reserve_use(&Vault::with_engine().visible_rows()).unwrap(), command.level()),
-            (class, level)
-        );
+        assert_eq!(command.reserve_use(&Vault::with_engine().visible_rows()).unwrap(), class);
     }
     let encoded = minicbor::to_vec(EngineCommand::ChangeRowsFor(Upkeep, change(1, vec![]))).unwrap();
     assert_eq!(hex::encode(encoded), "82186e8201845001010101010101010101010101010101f68080");

@@ -328,12 +328,7 @@ fn access_command_encoding_is_stable() {
         proposals.clone().map(|proposal| hex::encode(proposal.encode().unwrap())).collect();
     assert_eq!(encoded, expected, "\n{}\n", encoded.join("\n"));
     let read = expected.into_iter().map(|line| Proposal::decode(&hex::decode(line).unwrap()).unwrap());
-    assert!(read.eq(proposals.clone()));
-    for proposal in proposals {
-        // The sample token role has `allowed_roles`, which no release could write.
-        let is_token_role = matches!(&proposal.command, Command::PutClusterSetting(put) if matches!(put.setting, ClusterSetting::TokenRole(_)));
-        assert_eq!(proposal.command.level(), if is_token_role { 14 } else { 9 }, "{:?}", proposal.command);
-    }
+    assert!(read.eq(proposals));
 }
 
 #[test]

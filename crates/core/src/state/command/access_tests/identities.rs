@@ -138,10 +138,6 @@ fn identity_encoding_is_stable() {
     let mut records = vault.backup().into_iter().filter(|record| matches!(record, ContentRecord::Access(_)));
     let record = records.next().unwrap();
     lines.push(hex::encode(record.encode().unwrap()));
-    assert_eq!(
-        Command::StageRecords(StageRecords { id: [1; 16], chunk: 0, records: vec![record] }).level(),
-        12
-    );
     let expected = include_str!("../../../../tests/vectors/identity_level_12.txt");
     assert!(lines.iter().eq(expected.lines()), "\n{}\n", lines.join("\n"));
 }

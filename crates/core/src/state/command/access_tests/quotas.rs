@@ -37,7 +37,6 @@ fn quota_encoding_is_stable() {
         put(),
         Command::DeleteClusterSetting(DeleteClusterSetting { mount, kind: SettingKind::Quotas, name }),
     ];
-    assert!(commands.iter().all(|command| command.level() == 14));
     let encoded = commands.map(|command| hex::encode(minicbor::to_vec(command).unwrap()));
     let expected = include_str!("../../../../tests/vectors/quota_commands.txt");
     assert!(expected.lines().skip(1).eq(&encoded), "\n{}\n", encoded.join("\n"));

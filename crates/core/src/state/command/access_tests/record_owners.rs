@@ -4,9 +4,9 @@ use super::cluster_settings::{name, secret_id};
 use super::engines::{change, enable, lease, put};
 use super::*;
 use crate::auth::SecretIdGrant;
-use crate::engine_row::{RestoreRule, RowId};
+use crate::engine_row::RestoreRule;
 use crate::limits::CHARGED_BYTES_MIN;
-use crate::state::held::{self, Item};
+use crate::state::held::{self};
 use crate::state::table::{holdings, meta};
 use crate::usage::{Owner, Quotas, RecordQuotas, Resource};
 
@@ -128,7 +128,4 @@ fn owners_and_quotas_have_no_effect_below_level_15() {
     let Command::AddSecretId(add) = add_secret_id("ci", secret_id(1)) else { panic!() };
     older.run(Command::AddSecretId(AddSecretId { owner: None, ..add })).unwrap();
     assert_eq!(newer.rows, older.rows);
-
-    let item = Item::EngineRow(RowId { mount: [1; 16], table: 0, key: String::new() });
-    assert_eq!(Command::Usage(UsageCommand::Free(vec![item])).level(), 15);
 }

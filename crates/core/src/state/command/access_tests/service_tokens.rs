@@ -216,8 +216,6 @@ fn access_record_can_be_signed_again() {
     let other = GrantMac::from_bytes([1; 32]);
     record.set_mac(other);
     assert_eq!(record, AccessRecord::ServiceToken(ServiceToken { mac: other, ..token }));
-    let stage = |record| StageRecords { id: [1; 16], chunk: 0, records: vec![record] };
-    assert_eq!(Command::StageRecords(stage(ContentRecord::Access(Box::new(record)))).level(), 9);
 }
 
 /// Storage-independent reference model of a token.

@@ -201,7 +201,6 @@ fn level_14_encoding_is_stable() {
         UsageCommand::Sweep(1),
     ]
     .map(Command::Usage);
-    assert!(new.iter().all(|command| command.level() == 14));
     let (mut vault, mut lines) = (Vault::new(), Vec::new());
     for command in new.into_iter().chain([
         issue(0, "token:a", TokenPurpose::AdminLogin),

@@ -1,13 +1,13 @@
 //! The feature levels of the commands that change roles, policies, tokens and identities.
 
-use super::{Level, levels, since};
+use super::{FIRST_FEATURE_LEVEL, Level, levels, since};
 use crate::access_request::REQUESTS_SINCE;
 use crate::auth::SecretIdGrant;
 use crate::identity::{
     Alias, CONFIRMED_GROUPS_SINCE, Identity, MANY_ROLES_SINCE, PEOPLE_SINCE, StoredIdentity, TEMPORARY_SINCE,
 };
 use crate::limits::TOKEN_ROLES_MAX;
-use crate::policy::{REVIEW_RULE_SINCE, Rule};
+use crate::policy::Rule;
 use crate::service_token::{CHOSEN_IDS_SINCE, TokenGrant};
 use crate::state::command::{
     AddSecretId, Bootstrap, ChangeIdentities, CreateRole, DeletePolicy, DeleteRole, EndFallback,
@@ -16,37 +16,26 @@ use crate::state::command::{
     SetRules, SweepAccess, TakeOneTime, TouchTokens, UseServiceToken,
 };
 use crate::state::feature_level::{
-    ACCOUNTS_SINCE, FIRST_FEATURE_LEVEL, HISTORY_SINCE, IDENTITY_SINCE, KNOWN_TOKENS_SINCE, MOUNTS_SINCE,
-    PERMISSIONS_SINCE, QUOTAS_SINCE, SAFE_DEFAULTS_SINCE, SERVICE_TOKENS_SINCE,
+    ACCOUNTS_SINCE, IDENTITY_SINCE, KNOWN_TOKENS_SINCE, PERMISSIONS_SINCE, SAFE_DEFAULTS_SINCE,
+    SERVICE_TOKENS_SINCE,
 };
 use crate::state::table::facts::FACTS_SINCE;
 
 levels! {
-    CreateRole(FIRST_FEATURE_LEVEL) { name, description, is_admin, mac, rules => rules.level() }
-    SetRules(FIRST_FEATURE_LEVEL) { name, mac, created_at, rules => rules.level() }
-    Rule(FIRST_FEATURE_LEVEL) {
-        action,
-        path => since(PERMISSIONS_SINCE, path.is_full())
-            .max(since(REVIEW_RULE_SINCE, path.is_review()))
-            .max(since(HISTORY_SINCE, !path.is_legacy_compatible())),
-    }
-    DeleteRole(FIRST_FEATURE_LEVEL) { name }
-    PutPolicy(SERVICE_TOKENS_SINCE) {
-        name, text, mac, sealed,
-        allows_slashes => since(PERMISSIONS_SINCE, allows_slashes.is_some()),
-    }
-    DeletePolicy(SERVICE_TOKENS_SINCE) { name }
+    CreateRole { name, description, is_admin, mac, rules => rules.level() }
+    SetRules { name, mac, created_at, rules => rules.level() }
+    Rule { action, path }
+    DeleteRole { name }
+    PutPolicy { name, text, mac, sealed, allows_slashes }
+    DeletePolicy { name }
 
-    IssueToken(FIRST_FEATURE_LEVEL) {
-        name, fingerprint, allowed_ips, expires_at, mac,
-        permissions => since(PERMISSIONS_SINCE, permissions.single_role().is_none()),
-    }
-    Bootstrap(FIRST_FEATURE_LEVEL) { fingerprint, mac }
-    RevokeToken(FIRST_FEATURE_LEVEL) { name }
-    TouchTokens(FIRST_FEATURE_LEVEL) { uses }
-    IssueMarkedToken(KNOWN_TOKENS_SINCE) { issue => issue.level() }
+    IssueToken { name, fingerprint, allowed_ips, expires_at, mac, permissions }
+    Bootstrap { fingerprint, mac }
+    RevokeToken { name }
+    TouchTokens { uses }
+    IssueMarkedToken { issue => issue.level() }
     RecoverAdmin(KNOWN_TOKENS_SINCE) { fingerprint, mac }
-    RemoveStaleTokens(KNOWN_TOKENS_SINCE) { names }
+    RemoveStaleTokens { names }
 
     IssueServiceToken(SERVICE_TOKENS_SINCE) {
         mac, charge,
@@ -62,29 +51,28 @@ levels! {
         chosen_id => since(CHOSEN_IDS_SINCE, chosen_id.is_some()),
         entity => since(IDENTITY_SINCE, entity.is_some()),
     }
-    RenewServiceToken(SERVICE_TOKENS_SINCE) { accessor, expires_at, mac }
+    RenewServiceToken { accessor, expires_at, mac }
     RevokeServiceToken(SERVICE_TOKENS_SINCE) {
         accessor,
         keeps_shares => since(SAFE_DEFAULTS_SINCE, keeps_shares.is_some()),
     }
     UseServiceToken(SERVICE_TOKENS_SINCE) { accessor }
-    SweepAccess(SERVICE_TOKENS_SINCE) {}
+    SweepAccess {}
     PutOneTime(SERVICE_TOKENS_SINCE) {
         replaces,
         response => since(SAFE_DEFAULTS_SINCE, response.makers.is_some() || response.secret.is_some()),
     }
     TakeOneTime(SERVICE_TOKENS_SINCE) { fingerprint }
-    OrphanTokens(MOUNTS_SINCE) { tokens }
+    OrphanTokens { tokens }
 
-    AddSecretId(SERVICE_TOKENS_SINCE) { mount, role, mac, owner, grant => grant.level() }
-    SecretIdGrant(SERVICE_TOKENS_SINCE) {
+    AddSecretId { mount, role, mac, owner, grant => grant.level() }
+    SecretIdGrant {
         role, accessor, fingerprint, created_at, metadata, expires_at, uses_max, allowed_ips,
-        token_allowed_ips, sealed,
-        requested_ttl => since(SecretIdGrant::REQUESTED_TTL_SINCE, requested_ttl.is_some()),
+        token_allowed_ips, sealed, requested_ttl,
     }
-    RemoveSecretId(SERVICE_TOKENS_SINCE) { role, accessor }
+    RemoveSecretId { role, accessor }
     LoginWithSecretId(SERVICE_TOKENS_SINCE) { mount, role, role_id, accessor, issue => issue.level() }
-    EndFallback(QUOTAS_SINCE) { entry }
+    EndFallback { entry }
 
     ChangeIdentities(IDENTITY_SINCE) { old, new => new.level() }
     StoredIdentity(IDENTITY_SINCE) { mac, identity => identity.level() }

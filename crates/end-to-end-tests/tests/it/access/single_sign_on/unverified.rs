@@ -7,7 +7,7 @@ use super::{ADA, Provider};
 use crate::access::{get, post, post_as, start};
 use crate::engines::token_with;
 use crate::jwt_issuer::JwtIssuer;
-use crate::vault::{ADMIN, Vault};
+use crate::vault::ADMIN;
 use crate::web_ui::tab::Tab;
 
 const CONFIG: &str = "auth/oidc/config";
@@ -99,12 +99,4 @@ async fn only_an_admin_trusts_an_issuer_and_only_that_one() {
     assert!(provider.is_trusted().await);
     provider.set(ADMIN, "oidc_discovery_url", JwtIssuer::generate().serve(), 200).await;
     assert!(!provider.is_trusted().await);
-}
-
-#[tokio::test]
-async fn trust_waits_until_every_node_knows_it() {
-    let vault = Vault::start(&[("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", "16")]);
-    let provider = Provider::start(&vault).await;
-    provider.set(ADMIN, TRUST, false, 204).await;
-    provider.cli(&format!("auth edit oidc {TRUST}=true oidc_client_secret="), 1, "requires 17");
 }

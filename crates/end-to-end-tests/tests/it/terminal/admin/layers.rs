@@ -222,16 +222,3 @@ fn a_layer_with_a_map_and_a_folder_supplies_the_map() {
     assert_eq!(admin.ok("env get KEY --in shop -e base"), "from-map");
     assert_eq!(admin.ok(GET), "from-map");
 }
-
-#[test]
-fn layers_wait_until_every_node_is_upgraded() {
-    let vault = Vault::start(&[("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", "16")]);
-    let admin = Cli::admin(&vault);
-    admin.ok("project create shop -e base,prod");
-    admin.expect(ADD, 1, "this vault is older than the client; upgrade all of its nodes");
-
-    user(&admin, "bob");
-    let many = Vec::from_iter((0..17).map(|number| format!("e{number}")));
-    admin.ok(&format!("project create wide -e {}", many.join(",")));
-    admin.expect(&format!("project grant wide bob --read {}", many.join(" --read ")), 1, "feature level 16");
-}

@@ -8,7 +8,6 @@ use serde_json::json;
 use super::ci_jobs::{Runner, yaml};
 use super::{Cli, expect_code, start};
 use crate::jwt_issuer::JwtIssuer;
-use crate::vault::Vault;
 
 pub(super) fn user<'a>(admin: &Cli<'a>, name: &str) -> Cli<'a> {
     admin.piped(&format!("user create {name}"), "password", 0, "created");
@@ -140,23 +139,4 @@ fn imports_and_the_maps_of_other_users_are_adopted_in_place() {
         json!(Vec::from_iter(versions)),
         json!([["shop/prd", 1], ["shop/qa", 1], ["shop/stg/api", 1]])
     );
-}
-
-/// Slow but idle: before each of its five refusals, the server waits for the feature level to rise.
-#[test]
-fn released_commands_work_before_every_node_has_projects() {
-    let vault = Vault::start(&[("VAULT_READ_AUTH", "token"), ("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", "15")]);
-    let cli = Cli::admin(&vault);
-    cli.save(".env", "KEY=dev\n");
-    cli.ok("role create wiki-dev --allow read:wiki/dev --allow read:wi*");
-    cli.expect("init --name wiki --yes", 1, "not a role for wiki/dev alone");
-    cli.ok("role set wiki-dev --allow read:wiki/dev --allow read:shared/*");
-    cli.expect("init --name wiki --yes", 0, "created environment wiki/dev");
-    cli.create_policy("wide", &[("secret/data/wiki/*", "read")]);
-    cli.ok("token create visitor --policy wide");
-    cli.expect("env create demo --from dev --yes", 0, "token visitor");
-    assert_eq!(token(&cli, "demo --role wiki-demo").ok("env get KEY -e demo"), "dev");
-    assert_eq!(cli.json("env list --environments"), json!(["demo", "dev"]));
-    cli.expect("user invite ada --role wiki-dev", 0, "/ui/invitation#");
-    cli.expect("project create wiki", 1, "upgrade all of its nodes");
 }

@@ -3,7 +3,6 @@
 use serde_json::Value;
 
 use super::{Cli, start};
-use crate::vault::Vault;
 
 const CLEAR: &str = "no secret to change";
 const STRICT: &str = "user offboard ada --yes --strict";
@@ -94,22 +93,6 @@ fn a_rotation_proves_nothing_about_a_supplied_value_that_is_gone() {
 }
 
 #[test]
-fn a_confirmation_cancels_no_planned_rotation() {
-    let vault = start();
-    let admin = Cli::admin(&vault);
-    let ada = hire(&admin, "ada");
-    ada.piped("secret put typed", "same", 0, "");
-    admin.piped("secret put typed", "other", 0, "");
-    admin.ok("secret rollback typed --to 1");
-    admin.piped("write secret/destroy/typed -", r#"{"versions":[1]}"#, 0, "");
-    admin.ok("secret set typed --rotate-every 30d");
-    admin.expect("user confirm ada --all --yes", 0, "nothing to confirm");
-    let report = admin.json("user clean-up ada --dry-run");
-    assert_eq!(report["exposure"]["items"][0]["state"], "unverified");
-    assert_eq!(report["exposure"]["items"][0]["step"], "rotate");
-}
-
-#[test]
 fn a_harmless_value_keeps_no_other_key_in_use() {
     let vault = start();
     let admin = Cli::admin(&vault);
@@ -182,16 +165,6 @@ fn an_acknowledged_gap_is_named_but_fails_no_report() {
     admin.ok(&acknowledge);
     admin.ok(&restore);
     admin.expect(STRICT, 1, "incomplete");
-}
-
-#[test]
-fn signing_off_waits_for_the_upgrade() {
-    let vault = Vault::start(&[("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", "16")]);
-    let admin = Cli::admin(&vault);
-    store(&hire(&admin, "ada"), "app", "URL=pw@one");
-    store(&admin, "app", "URL=pw@two");
-    admin.expect("user confirm ada --all --yes", 1, "all nodes must run this version");
-    assert_eq!(open(&admin), ["app URL changed"]);
 }
 
 #[test]

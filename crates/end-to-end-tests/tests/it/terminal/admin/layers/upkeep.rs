@@ -1,22 +1,13 @@
 //! Layers and overrides together with plain commands, replaced roles and limited tokens.
 
-use hyperion_vault_core::project::ENVIRONMENT_IDS_SINCE;
 use reqwest::Method;
 use serde_json::json;
 
 use super::{ADD, Cli, GET, REMOVE, shop, start};
-use crate::vault::Vault;
 
 #[tokio::test]
 async fn following_a_rename_spends_no_use_of_a_token() {
-    follow_a_rename_with_one_use(start()).await;
-    // Without IDs, the CLI has to ask for the renames, and the read leaves no use for that.
-    let level = (ENVIRONMENT_IDS_SINCE - 1).to_string();
-    let settings = [("VAULT_READ_AUTH", "token"), ("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", &level)];
-    follow_a_rename_with_one_use(Vault::start(&settings)).await;
-}
-
-async fn follow_a_rename_with_one_use(vault: Vault) {
+    let vault = start();
     let admin = Cli::admin(&vault);
     admin.ok("project create shop -e dev");
     admin.ok("env rename dev local --in shop --yes");

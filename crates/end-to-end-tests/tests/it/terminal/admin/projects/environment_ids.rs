@@ -2,7 +2,6 @@
 
 use std::fs;
 
-use hyperion_vault_core::project::ENVIRONMENT_IDS_SINCE;
 use reqwest::Method;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -23,11 +22,6 @@ fn shop(vault: &Vault) -> Cli<'_> {
         admin.piped(&format!("env set WHO --in shop -e {name}"), name, 0, "");
     }
     admin
-}
-
-fn just_below_ids() -> Vault {
-    let level = (ENVIRONMENT_IDS_SINCE - 1).to_string();
-    Vault::start(&[("VAULT_READ_AUTH", "token"), ("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", &level)])
 }
 
 /// Renames as a colleague does, on another machine.
@@ -145,23 +139,22 @@ async fn an_override_stays_with_its_environment() {
 
 #[tokio::test]
 async fn overrides_by_name_go_to_the_environment_for_which_they_were_written() {
-    for vault in [start(), just_below_ids()] {
-        let admin = shop(&vault);
-        admin.ok("env create qa --from dev --in shop --yes");
-        save_by_name(&vault, "shop/qa", "deleted");
-        admin.ok("env delete qa --in shop --yes");
-        rename(&vault, &SWAP).await;
-        rename(&vault, &[["dev", "qa"]]).await;
-        admin.ok("env create dev --from qa --in shop --yes");
-        save_by_name(&vault, "shop/dev", "newer");
-        assert_eq!(["dev", "prod", "qa"].map(|name| who(&admin, name)), ["newer", "dev", "prod"]);
+    let vault = start();
+    let admin = shop(&vault);
+    admin.ok("env create qa --from dev --in shop --yes");
+    save_by_name(&vault, "shop/qa", "deleted");
+    admin.ok("env delete qa --in shop --yes");
+    rename(&vault, &SWAP).await;
+    rename(&vault, &[["dev", "qa"]]).await;
+    admin.ok("env create dev --from qa --in shop --yes");
+    save_by_name(&vault, "shop/dev", "newer");
+    assert_eq!(["dev", "prod", "qa"].map(|name| who(&admin, name)), ["newer", "dev", "prod"]);
 
-        save_by_name(&vault, "shop/prod", "mine");
-        admin.ok("project show shop");
-        rename(&vault, &SWAP).await;
-        for _ in 0..2 {
-            assert_eq!(["dev", "prod", "qa"].map(|name| who(&admin, name)), ["mine", "newer", "prod"]);
-        }
+    save_by_name(&vault, "shop/prod", "mine");
+    admin.ok("project show shop");
+    rename(&vault, &SWAP).await;
+    for _ in 0..2 {
+        assert_eq!(["dev", "prod", "qa"].map(|name| who(&admin, name)), ["mine", "newer", "prod"]);
     }
 }
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{Cli, start, user};
 use crate::terminal::{command, run_in_pty};
-use crate::vault::{ADMIN, Vault, expect};
+use crate::vault::{ADMIN, expect};
 
 /// Returns the last line of a denial.
 #[track_caller]
@@ -175,13 +175,6 @@ fn an_owner_imports_into_a_mount_in_which_she_has_no_rule() {
     admin.ok("project edit /team/shop --add-owner ada");
     init_with_base(&ada, "/team/shop");
     assert_eq!(ada.ok("env get HOST --in /team/shop -e dev"), "shared");
-}
-
-#[test]
-fn init_says_that_its_layer_needs_an_upgrade() {
-    let vault = Vault::start(&[("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", "16")]);
-    let warnings = init_with_base(&Cli::admin(&vault), "shop");
-    assert!(warnings.contains("must be upgraded first"), "{warnings}");
 }
 
 #[test]
