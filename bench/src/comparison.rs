@@ -86,9 +86,9 @@ impl Comparison<'_> {
         let update = |subject: &Subject| subject.case(THREE_NODE_UPDATE, workloads::update(subject));
         let updates: Vec<Case> = servers.builds_and_subjects().map(update).collect();
         let client = servers.vault.client()?;
-        let before = client.cluster().await?.term;
+        let before = client.cluster().await?.0.term;
         let rows = self.measure(&updates).await?;
-        let value = u32::try_from(client.cluster().await?.term.saturating_sub(before))?.into();
+        let value = u32::try_from(client.cluster().await?.0.term.saturating_sub(before))?.into();
         let what = servers.own()?.label("elections during the updates, 3 nodes");
         Ok((rows, Measurement { what, value, unit: "terms" }))
     }

@@ -9,7 +9,8 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use hyperion_vault_api::client::{Client, ClientConfig};
-use hyperion_vault_api::secrets::{CreateSecretRequest, Kind};
+use hyperion_vault_api::history::Material;
+use hyperion_vault_api::secrets::CreateSecretRequest;
 use hyperion_vault_api::text::SecretText;
 use tempfile::TempDir;
 use tokio::net::TcpStream;
@@ -238,7 +239,7 @@ impl Vault {
     }
 
     pub(crate) async fn leader_index(&self) -> anyhow::Result<usize> {
-        let leader = self.client()?.cluster().await?.leader.context("no leader")?;
+        let leader = self.client()?.cluster().await?.0.leader.context("no leader")?;
         Ok(usize::try_from(leader)? - 1)
     }
 
@@ -252,7 +253,7 @@ impl Vault {
         let id = u64::try_from(id)?;
         let added = async {
             // The cluster rejects the node until it is reachable.
-            while client.add_node(id, &address).await.is_err() {
+            while client.add_node(id, &address, false).await.is_err() {
                 sleep(Duration::from_millis(50)).await;
             }
         };
@@ -365,18 +366,7 @@ fn client(address: &str, authorities: Option<Vec<u8>>) -> anyhow::Result<Client>
 }
 
 pub(crate) fn secret(name: String) -> CreateSecretRequest {
-    CreateSecretRequest {
-        name,
-        kind: Kind::Manual,
-        value: Some(SecretText::new(Zeroizing::new(VALUE.to_owned()))),
-        username: None,
-        password: None,
-        description: None,
-        rotation_interval_secs: None,
-        grace_period_secs: None,
-        target: None,
-        generator: None,
-    }
+    CreateSecretRequest::new(&name, &Material::Text(SecretText::new(Zeroizing::new(VALUE.to_owned()))))
 }
 
 /// The type of request to benchmark.

@@ -110,11 +110,11 @@ async fn waits(environment: &Environment, kms: &SlowKms) -> anyhow::Result<f64> 
     let vault = start(environment, kms, SHORT_TTL.as_secs()).await?;
     let client = vault.client()?;
     let mut waits = 0;
-    client.read_material("load/0", None).await?;
+    client.read_secret("load/0", None).await?;
     let until = Instant::now() + SHORT_TTL * LIFETIMES;
     while Instant::now() < until {
         let started = Instant::now();
-        client.read_material("load/0", None).await?;
+        client.read_secret("load/0", None).await?;
         waits += u32::from(started.elapsed() >= LATENCY);
         sleep(LATENCY).await;
     }

@@ -204,12 +204,12 @@ impl Admin {
             // Another spelling of the name would rename the group.
             self.put_if(&Resource::group(text(&current, "name"))?.path(), &revision, &body).await?;
         }
-        // An older server ignores the field.
+        // Vault and OpenBao ignore the field.
         if is_removal
             && strings(&self.fields(group).await?, MEMBERS).iter().any(|id| members.remove.contains(id))
         {
             return Err(invalid(format!(
-                "{group} still has the member; the server must be upgraded to remove one from an external group"
+                "{group} still has the member; this server cannot remove one from an external group"
             )));
         }
         // Writing the alias changes the group's revision, so it comes second.

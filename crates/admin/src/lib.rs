@@ -46,7 +46,6 @@ pub use database::{
 };
 pub use error::AdminError;
 pub use groups::{ExternalGroup, Group, GroupChange, GroupSummary, MemberChanges};
-pub use invitations::NewInvitation;
 pub use leases::{Account, AwsKeys, Lease, Revoked};
 pub use listing::{Listing, Record};
 pub use members::{Login, Member, UserIdentity};

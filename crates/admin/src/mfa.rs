@@ -8,8 +8,8 @@ use crate::listing::text;
 use crate::request::unreadable;
 use crate::{Admin, AdminError, Body, Fields, Person, Result};
 
-pub(crate) const METHODS: &str = "identity/mfa/method/totp";
-pub(crate) const ENFORCEMENTS: &str = "identity/mfa/login-enforcement";
+const METHODS: &str = "identity/mfa/method/totp";
+const ENFORCEMENTS: &str = "identity/mfa/login-enforcement";
 
 /// Where `method` is `None`, there must be only one to choose from.
 impl Admin {

@@ -1,14 +1,12 @@
-//! Asks the server whom a name means. The client only applies `--path`, and refuses a machine that an older server offers.
+//! Asks the server whom a name means. The client only applies `--path`.
 
-use hyperion_vault_api::client::PathVerb;
-use hyperion_vault_core::identity::{ENTITY_PREFIX, IdentityId};
+use hyperion_vault_api::client::{OUTDATED_SERVER, PathVerb};
+use hyperion_vault_core::identity::ENTITY_PREFIX;
 use serde::Deserialize;
-use serde_json::Value;
 
-use crate::error::{not_found, unless_denied};
+use crate::error::{invalid, not_found, unless_denied};
 use crate::listing::text;
 use crate::members::{LOOKUP, alias_name};
-use crate::relink::is_at;
 use crate::request::data;
 use crate::{Admin, AdminError, AuthMethod, Body, Fields, Login, Resource, Result, USERPASS};
 
@@ -35,7 +33,7 @@ pub struct NamedEntity {
     pub id: String,
 }
 
-/// The server's answer. An older one sends only `path` and `name`.
+/// The server's answer.
 #[derive(Deserialize)]
 struct Found {
     entity_id: Option<String>,
@@ -91,48 +89,19 @@ impl Admin {
 
     async fn person_elsewhere(&self, method: Option<&str>, default: &str, name: &str) -> Result<Person> {
         let found = if method.is_none() { self.ask_for_person(name).await? } else { None };
-        // An older server answers with any namesake.
-        if let Some(Found { full_name: None, path: Some(path), name: Some(alias), .. }) = &found {
-            let full_name = format!("{path}/{alias}");
-            let is_short = !name.eq_ignore_ascii_case(&full_name) && IdentityId::parse(name).is_none();
-            if is_short && !self.is_login_of_person(path, alias).await? {
-                let advice =
-                    format!("a short name means only a person's login, so use {full_name} if you mean that");
-                return Err(AdminError::NoSuchPerson { name: name.to_owned(), advice });
-            }
-        }
         Ok(found.and_then(Person::from_answer).unwrap_or_else(|| Person::at(method.unwrap_or(default), name)))
     }
 
-    /// One JWT or OIDC method can serve people and machines, so the role of the last login decides if it can be read.
-    async fn is_login_of_person(&self, path: &str, name: &str) -> Result<bool> {
-        let method = self.auth_method(path).await?;
-        if !matches!(method.kind.as_str(), "jwt" | "oidc") {
-            return Ok(method.has_users() || method.has_directory());
-        }
-        let entity = self.entity_of(&method, name).await?.unwrap_or_default();
-        let mut aliases = entity.get("aliases").and_then(Value::as_array).into_iter().flatten();
-        let alias = aliases.find(|alias| is_at(alias, &method.accessor));
-        let role = match alias.and_then(|alias| alias.pointer("/metadata/role")?.as_str()) {
-            Some(role) => unless_denied(self.get::<Fields>(&format!("auth/{path}/role/{role}")).await)?,
-            None => None,
-        };
-        Ok(match role {
-            Some(Some(role)) => text(&role, "role_type") == "oidc",
-            // The role was deleted, and may have been a machine's.
-            Some(None) => false,
-            None => method.kind == "oidc",
-        })
-    }
-
     async fn ask_for_person(&self, who: &str) -> Result<Option<Found>> {
-        // An older server ignores `person`, and finds nobody with this ID.
+        // Vault and OpenBao ignore `person`, and find nobody with this ID.
         let body = Body::default().with("person", who).with("id", "none");
         let response = self.send_quietly(PathVerb::Write, LOOKUP, &[], Some(&body)).await;
         let response = unless_denied(response)?.flatten();
         let advice = response.iter().flat_map(crate::Response::warnings).next().map(ToString::to_string);
         match (data::<Found>(response, PathVerb::Write, LOOKUP)?, advice) {
             (None, Some(advice)) => Err(AdminError::NoSuchPerson { name: who.to_owned(), advice }),
+            // Such a server answers with any namesake, which may be a machine.
+            (Some(Found { full_name: None, .. }), _) => Err(invalid(OUTDATED_SERVER)),
             (found, _) => Ok(found),
         }
     }

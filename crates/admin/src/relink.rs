@@ -63,6 +63,6 @@ impl Admin {
     }
 }
 
-pub(crate) fn is_at(alias: &Value, accessor: &str) -> bool {
+fn is_at(alias: &Value, accessor: &str) -> bool {
     alias.get("mount_accessor").and_then(Value::as_str) == Some(accessor)
 }

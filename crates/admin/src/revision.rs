@@ -17,7 +17,7 @@ impl Revision {
 }
 
 impl Admin {
-    /// Call this before reading the record. Older servers report no revision.
+    /// Call this before reading the record. Vault and OpenBao report no revision.
     pub(crate) async fn revision(&self, path: &str) -> Result<Revision> {
         let response = self.send_quietly(PathVerb::Read, path, &[("show_revision", "true")], None).await;
         let fields: Option<Fields> = data(unless_denied(response)?.flatten(), PathVerb::Read, path)?;

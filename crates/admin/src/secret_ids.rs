@@ -82,7 +82,7 @@ impl Admin {
     pub async fn secret_ids(&self, role: &Resource) -> Result<Vec<Record>> {
         let listed = self.list(&format!("{}/secret-id", role.path()), &[]).await;
         let accessors = unless_missing(listed.map(Some))?.ok_or_else(|| not_found(role))?.keys;
-        // An older server lists a missing role as empty.
+        // Vault and OpenBao list a missing role as empty.
         if accessors.is_empty() {
             self.reject_missing(role).await?;
         }

@@ -18,38 +18,12 @@ pub struct RestorePlan {
     pub roles: Difference,
     /// Excludes the caller's token, which is kept, and tokens that stay revoked.
     pub tokens: Difference,
-}
-
-/// A restore plan and its effect on rotations.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RestorePreview {
-    #[serde(flatten)]
-    pub plan: RestorePlan,
-    /// `null` from older servers.
-    pub rotations: Option<RestoredRotations>,
-}
-
-/// A restore preview and its effect on policies and settings.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct RestoreEffects {
-    #[serde(flatten)]
-    pub preview: RestorePreview,
-    /// `null` from older servers.
-    pub policies: Option<Difference>,
-    /// Auth method and mount settings, by Vault API path. `null` from older servers.
-    pub settings: Option<Difference>,
-    /// Every kind of thing that the restore affects, including those above. Empty from older servers.
-    #[serde(default)]
+    pub rotations: RestoredRotations,
+    pub policies: Difference,
+    /// Auth method and mount settings, by Vault API path.
+    pub settings: Difference,
+    /// Every kind of thing that the restore affects, including those above.
     pub kinds: Vec<AffectedKind>,
-}
-
-impl From<RestorePreview> for RestoreEffects {
-    fn from(preview: RestorePreview) -> RestoreEffects {
-        RestoreEffects { preview, policies: None, settings: None, kinds: Vec::new() }
-    }
 }
 
 /// Summary of the restored automatic secrets, whose rotation schedules restart.
@@ -128,7 +102,7 @@ pub struct ScheduledBackups {
     pub backups: Vec<ScheduledBackupInfo>,
     /// Why some destinations could not be listed.
     pub errors: Vec<String>,
-    /// The name that `restore --scheduled latest` takes, which is not always the first. `null` from older servers.
+    /// The name that `restore --scheduled latest` takes, which is not always the first.
     pub latest: Option<String>,
     /// Why there is no `latest`, for example because several clusters wrote to the destinations.
     pub latest_error: Option<String>,

@@ -13,7 +13,6 @@
 mod access;
 mod access_requests;
 mod browser_login;
-mod codes;
 mod config;
 mod consistency;
 mod endpoints;
@@ -42,7 +41,6 @@ mod response;
 mod restore;
 mod retry;
 mod row_keys;
-mod scheduled_backups;
 mod session;
 mod stream;
 mod uncoded;
@@ -62,7 +60,8 @@ use reqwest::{Body, Method, Response, StatusCode};
 use zeroize::Zeroizing;
 
 pub use config::{ClientConfig, ConfigError};
-pub use error::{ClientError, Unreached};
+pub use endpoints::Deletion;
+pub use error::{ClientError, OUTDATED_SERVER, Unreached};
 pub use hyperion_vault_trust::PinnedCa;
 pub use locate::Located;
 pub use login::{Credentials, GivenToken, SignOn, TokenLife};
@@ -74,7 +73,6 @@ pub use stream::{Download, RestoreOptions, Upload};
 pub use vault_path::PathVerb;
 pub use watch::Watch;
 
-use crate::backup::{RestoreEffects, RestorePlan, RestorePreview};
 use crate::cluster::STALE_HEADER;
 use crate::layers::LAYERS_HEADER;
 use crate::material::MERGE_PATCH_MEDIA_TYPE;
@@ -114,7 +112,6 @@ pub struct Client {
     on_notice: Option<people::NoticeHandler>,
     on_person: Option<people::NoticeHandler>,
     on_temporary_read: Option<Arc<dyn Fn() + Send + Sync>>,
-    on_layers: Option<layers::LayersHandler>,
     on_environment: Option<layers::EnvironmentHandler>,
     on_plan: Option<projects::PlanHandler>,
     confirmed_plan: Option<String>,
@@ -226,7 +223,6 @@ impl Client {
             on_notice: None,
             on_person: None,
             on_temporary_read: None,
-            on_layers: None,
             on_environment: None,
             on_plan: None,
             confirmed_plan: None,
@@ -294,57 +290,6 @@ impl Client {
         let query: &[_] = if local { &[("consistency", "local")] } else { &[] };
         let request = ApiRequest::get(Path::new("/v1/backup").with(query));
         Ok(Download::new(self.execute(request.allow_long()).await?))
-    }
-
-    /// Returns the changes that a restore would make. `open` must reopen the backup for each attempt.
-    ///
-    /// # Errors
-    /// [`ClientError`].
-    pub async fn plan_restore(
-        &self,
-        options: &RestoreOptions,
-        open: &(dyn Fn() -> Upload + Send + Sync),
-    ) -> Result<RestorePlan, ClientError> {
-        read_json(self.send(&restore_call(&options.query(true), true, &stream::upload_body(open))).await?)
-            .await
-    }
-
-    /// Like [`Client::plan_restore`], but includes the effect on rotations.
-    ///
-    /// # Errors
-    /// [`ClientError`].
-    pub async fn preview_restore(
-        &self,
-        options: &RestoreOptions,
-        open: &(dyn Fn() -> Upload + Send + Sync),
-    ) -> Result<RestorePreview, ClientError> {
-        read_json(self.send(&restore_call(&options.query(true), true, &stream::upload_body(open))).await?)
-            .await
-    }
-
-    /// Like [`Client::preview_restore`], but includes policies and settings.
-    ///
-    /// # Errors
-    /// [`ClientError`].
-    pub async fn effects_of_restore(
-        &self,
-        options: &RestoreOptions,
-        open: &(dyn Fn() -> Upload + Send + Sync),
-    ) -> Result<RestoreEffects, ClientError> {
-        self.effects_of_restore_from(BackupSource::Upload(open), options).await
-    }
-
-    /// Restores a backup and returns the IDs of the master keys that it needs. `open` must reopen the backup for each
-    /// attempt.
-    ///
-    /// # Errors
-    /// [`ClientError`].
-    pub async fn restore(
-        &self,
-        options: &RestoreOptions,
-        open: &(dyn Fn() -> Upload + Send + Sync),
-    ) -> Result<Vec<String>, ClientError> {
-        self.restore_from(BackupSource::Upload(open), options).await
     }
 
     async fn execute(&self, request: ApiRequest) -> Result<Response, ClientError> {
@@ -490,7 +435,7 @@ impl Client {
         if let Some(authorization) = authorization {
             request = request.header(AUTHORIZATION, authorization.clone());
         }
-        if self.on_layers.is_some() || self.on_environment.is_some() {
+        if self.on_environment.is_some() {
             request = request.header(LAYERS_HEADER, "true");
         }
         if let Some(plan) = &self.confirmed_plan {
@@ -566,25 +511,6 @@ async fn classify(response: Response, is_idempotent: bool) -> AttemptOutcome {
     }
     let secs = header(&response, RETRY_AFTER.as_str()).and_then(|secs| secs.parse().ok());
     AttemptOutcome::Unavailable(Box::new(refusal(response).await), secs)
-}
-
-fn restore_call<'a>(
-    query: &[(&str, &str)],
-    dry_run: bool,
-    body: &'a (dyn Fn() -> Option<(&'static str, Body)> + Send + Sync),
-) -> RetryableRequest<'a> {
-    let method = Method::POST;
-    let path = Path::new("/v1/restore").with(query);
-    let timeout_class = TimeoutClass::Upload;
-    RetryableRequest {
-        method,
-        path,
-        is_idempotent: dry_run,
-        keyed: None,
-        takes_consistency: false,
-        timeout_class,
-        body,
-    }
 }
 
 fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {

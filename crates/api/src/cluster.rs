@@ -9,23 +9,12 @@ pub const STALE_HEADER: &str = "x-vault-stale";
 /// Response header of `GET /v1/admin/cluster`: `true` if the node serves reads without a token, otherwise `false`.
 pub const TOKENLESS_READS_HEADER: &str = "x-vault-tokenless-reads";
 
-/// `GET /v1/admin/cluster`: the responding node's view of the cluster.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct ClusterHealth {
-    #[serde(flatten)]
-    pub report: ClusterReport,
-    /// The IDs of the reachable members that report that they cannot use the KMS. Older releases don't report it.
-    #[serde(default)]
-    pub nodes_without_kms: Vec<u64>,
-    /// How far cluster time is ahead of the members' clocks, or 0 if it needs no rewind. Older releases don't report it.
-    #[serde(default)]
-    pub time_ahead_ms: u64,
-    /// The reachable members that are unfit for another reason than the KMS, disk space or lag. Older releases don't
-    /// report it.
-    #[serde(default)]
-    pub impaired_nodes: Vec<ImpairedNode>,
+/// What the headers of `GET /v1/admin/cluster` say about the responding node's configuration.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeNotes {
+    pub warnings: Vec<String>,
+    /// Whether it serves reads without a token. `None` if the header is missing.
+    pub tokenless_reads: Option<bool>,
 }
 
 /// A member that reports that it is unfit to lead or serve.
@@ -41,16 +30,10 @@ pub struct ImpairedNode {
     pub message: String,
 }
 
-impl From<ClusterReport> for ClusterHealth {
-    fn from(report: ClusterReport) -> ClusterHealth {
-        ClusterHealth { report, nodes_without_kms: Vec::new(), time_ahead_ms: 0, impaired_nodes: Vec::new() }
-    }
-}
-
-/// The members of the cluster, and whether it commits writes.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = ClusterInfo))]
+/// `GET /v1/admin/cluster`: the responding node's view of the cluster, and its build.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClusterReport {
+pub struct ClusterInfo {
     /// 32 hexadecimal digits, generated when the cluster is formed or recovered.
     pub cluster_id: Option<String>,
     pub leader: Option<u64>,
@@ -58,15 +41,25 @@ pub struct ClusterReport {
     pub feature_level: u32,
     /// Whether there is a leader and a majority of voters responded recently.
     pub quorum: bool,
-    /// Whether a quorum confirms the leader, and the leader commits its entries. Older releases omit it.
-    pub committing: Option<bool>,
-    pub nodes: Vec<NodeReport>,
+    /// Whether a quorum confirms the leader, and the leader commits its entries.
+    pub committing: bool,
+    pub nodes: Vec<NodeInfo>,
+    /// The IDs of the reachable members that report that they cannot use the KMS.
+    pub nodes_without_kms: Vec<u64>,
+    /// How far cluster time is ahead of the members' clocks, or 0 if it needs no rewind.
+    pub time_ahead_ms: u64,
+    /// The reachable members that are unfit for another reason than the KMS, disk space or lag.
+    pub impaired_nodes: Vec<ImpairedNode>,
+    /// The responding node's version.
+    pub version: String,
+    /// The commit from which it was built. `null` unless it is an optimized build of an unmodified Git checkout.
+    pub commit: Option<String>,
 }
 
 /// A cluster member. Fields are `null` if the member has not reported them.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = NodeInfo))]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeReport {
+pub struct NodeInfo {
     pub id: u64,
     /// `host:port`, or empty if the node has no cluster address.
     pub address: String,
@@ -82,41 +75,6 @@ pub struct NodeReport {
     pub round_trip_ms: Option<u64>,
     /// Whether the node's disk is too full for ordinary writes.
     pub disk_nearly_full: Option<bool>,
-    /// Offset of the node's clock from cluster time. Positive means ahead.
-    pub clock_skew_ms: Option<i64>,
-    pub feature_level: Option<u32>,
-    pub version: Option<String>,
-}
-
-/// A subset of [`ClusterReport`]. Programs match its fields exhaustively, so it can't gain any.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClusterInfo {
-    /// 32 hexadecimal digits, generated when the cluster is formed or recovered.
-    pub cluster_id: Option<String>,
-    pub leader: Option<u64>,
-    pub term: u64,
-    pub feature_level: u32,
-    /// Whether there is a leader and a majority of voters responded recently.
-    pub quorum: bool,
-    pub nodes: Vec<NodeInfo>,
-}
-
-/// A subset of [`NodeReport`].
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeInfo {
-    pub id: u64,
-    /// `host:port`, or empty if the node has no cluster address.
-    pub address: String,
-    pub role: NodeRole,
-    pub voter: bool,
-    pub term: Option<u64>,
-    pub log_index: Option<u64>,
-    pub applied_index: Option<u64>,
-    /// Number of log entries by which the node trails the leader.
-    pub lag: Option<u64>,
-    pub last_contact_ms: Option<u64>,
     /// Offset of the node's clock from cluster time. Positive means ahead.
     pub clock_skew_ms: Option<i64>,
     pub feature_level: Option<u32>,

@@ -1,12 +1,10 @@
 //! Wire types for version history, deleted secrets, shares, and values of every format.
 
-use std::collections::BTreeMap;
-
 use hyperion_vault_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use zeroize::{Zeroize, Zeroizing};
 
-use crate::secrets::{Kind, SecretMetadata, escaped_bytes};
+use crate::secrets::{Kind, escaped_bytes};
 use crate::text::SecretText;
 
 /// The lifecycle state of a version.
@@ -30,7 +28,6 @@ pub enum VersionState {
 /// One version of `GET /v1/versions/{name}?past=true`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct VersionEntry {
     pub version: u64,
     pub state: VersionState,
@@ -43,6 +40,8 @@ pub struct VersionEntry {
     /// With `keys=true`, for a caller who may read the map. Absent if this version or the one before it cannot be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<VersionKeys>,
+    /// Whether `state` is `current`.
+    pub current: bool,
 }
 
 /// How a version of a map differs from the one before it.
@@ -60,41 +59,16 @@ impl VersionKeys {
     }
 }
 
-impl VersionEntry {
-    #[must_use]
-    pub fn new(version: u64, state: VersionState, created_at: String) -> VersionEntry {
-        VersionEntry {
-            version,
-            state,
-            created_at,
-            created_by: None,
-            expires_at: None,
-            deleted_at: None,
-            keys: None,
-        }
-    }
-}
-
 /// `POST /v1/secrets/{name}/rollback`.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = RollbackRequest))]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-#[non_exhaustive]
-pub struct RollbackBody {
-    /// The version whose value is copied to a new version.
-    pub version: u64,
-    /// Rolls back only this key of a map, which is removed if that version did not have it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub key: Option<String>,
-}
-
-/// A [`RollbackBody`] for the whole secret.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RollbackRequest {
     /// The version whose value is copied to a new version.
     pub version: u64,
+    /// Rolls back only this key of a map, which is removed if that version did not have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
 }
 
 /// `POST /v1/secrets/{name}/undelete`.
@@ -120,7 +94,6 @@ pub struct RelocateRequest {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct CopyRequest {
     /// A name in the same mount, or a full path such as `/payroll/key`.
     pub to: String,
@@ -141,36 +114,6 @@ pub struct DeletedSecret {
     pub deleted_by: Option<String>,
     /// When the secret will be permanently removed.
     pub kept_until: String,
-}
-
-/// An item of `GET /v1/secrets`, including retention and custom metadata.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct DescribedSecret {
-    #[serde(flatten)]
-    pub metadata: SecretMetadata,
-    /// Number of past versions to keep. Absent if the default for the kind applies.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub versions_max: Option<u64>,
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub custom_metadata: BTreeMap<String, String>,
-    /// `false` if the current version is deleted or the secret has no versions.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub readable: Option<bool>,
-}
-
-impl DescribedSecret {
-    /// Describes a readable secret with default settings.
-    #[must_use]
-    pub fn new(metadata: SecretMetadata) -> DescribedSecret {
-        DescribedSecret { metadata, versions_max: None, custom_metadata: BTreeMap::new(), readable: None }
-    }
-
-    /// Whether there is a value to read.
-    #[must_use]
-    pub fn is_readable(&self) -> bool {
-        self.readable != Some(false)
-    }
 }
 
 /// `POST /v1/shares`.
@@ -253,7 +196,7 @@ pub enum Material {
     Map(SecretText),
 }
 
-/// A secret and its value, as returned by [`Client::read_material`](crate::client::Client::read_material).
+/// A secret and its value, as a read returns it.
 #[non_exhaustive]
 pub struct SecretMaterial {
     pub name: String,
@@ -275,66 +218,6 @@ impl SecretMaterial {
         created_at: Timestamp,
     ) -> SecretMaterial {
         SecretMaterial { name, kind, version, material, created_at, etag: None }
-    }
-}
-
-/// Optional settings for a write. Absent fields keep their current or default values.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct PutOptions {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub description: Option<String>,
-    /// Number of past versions to keep.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub versions_max: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub custom_metadata: Option<BTreeMap<String, String>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    kind: Option<Kind>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    rotation_interval_secs: Option<u64>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    expires: BTreeMap<String, Option<String>>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    merge_metadata: BTreeMap<String, Option<String>>,
-}
-
-impl PutOptions {
-    /// Sets one entry of an existing secret's custom metadata, and keeps the others. `None` removes it.
-    #[must_use]
-    pub fn metadata_entry(mut self, key: &str, text: Option<&str>) -> PutOptions {
-        self.merge_metadata.insert(key.to_owned(), text.map(str::to_owned));
-        self
-    }
-
-    /// Sets the date (`YYYY-MM-DD`) on which a vendor expires one `key` of an existing secret, or all of it if `key` is
-    /// empty. `None` removes the date.
-    #[must_use]
-    pub fn expires(mut self, key: &str, date: Option<&str>) -> PutOptions {
-        self.expires.insert(key.to_owned(), date.map(str::to_owned));
-        self
-    }
-
-    /// Turns the rotation of an existing secret on, or off for `None`.
-    #[must_use]
-    pub fn rotation(self, interval_secs: Option<u64>) -> PutOptions {
-        let kind = if interval_secs.is_some() { Kind::Automatic } else { Kind::Manual };
-        PutOptions { kind: Some(kind), rotation_interval_secs: interval_secs, ..self }
-    }
-
-    #[must_use]
-    pub fn description(self, text: impl Into<String>) -> PutOptions {
-        PutOptions { description: Some(text.into()), ..self }
-    }
-
-    #[must_use]
-    pub fn versions_max(self, number: u64) -> PutOptions {
-        PutOptions { versions_max: Some(number), ..self }
-    }
-
-    #[must_use]
-    pub fn custom_metadata(self, texts: BTreeMap<String, String>) -> PutOptions {
-        PutOptions { custom_metadata: Some(texts), ..self }
     }
 }
 

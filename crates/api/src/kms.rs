@@ -37,25 +37,10 @@ pub struct RewrapStatus {
     pub pass: Option<RewrapPass>,
     /// The most recently finished pass.
     pub last_pass: Option<EndedRewrapPass>,
-}
-
-/// [`RewrapStatus`], and whether its count of pending versions can be trusted.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct RewrapDetails {
-    #[serde(flatten)]
-    pub status: RewrapStatus,
     /// Why the vault cannot tell whether the master key was rotated. While it is present, more than `pending_versions`
     /// may need rewrapping.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pending_unknown: Option<String>,
-}
-
-impl From<RewrapStatus> for RewrapDetails {
-    fn from(status: RewrapStatus) -> RewrapDetails {
-        RewrapDetails { status, pending_unknown: None }
-    }
 }
 
 /// The progress of a rewrap pass.
@@ -99,9 +84,7 @@ pub struct KmsStatus {
     /// under `integrity_key_id`.
     pub waiting_for_nodes: BTreeMap<String, String>,
     /// If the last rewrap pass had failures, the first 100 keys that it left behind.
-    #[serde(default)]
     pub not_rewrapped: Vec<String>,
-    #[serde(default)]
     pub branch_keys: BranchKeyStatus,
     pub recovery: RecoveryCoverage,
 }
@@ -198,9 +181,7 @@ pub struct MasterKeyUse {
     /// The scheduled backups that need this version or an earlier one.
     pub backups: Vec<String>,
     /// With AWS KMS, the number of keys that each `KeyMaterialId` wraps. Data keys under a branch key are not counted.
-    #[serde(default)]
     pub stored_keys_by_material: BTreeMap<String, u64>,
     /// The `KeyMaterialId` that wraps new keys.
-    #[serde(default)]
     pub current_material_id: Option<String>,
 }

@@ -2,18 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-/// An IPv4 address or IPv6 /64 that this node has locked out.
+/// A lockout on this node, and what it blocks.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockoutInfo {
-    pub address: String,
-    pub locked_until: String,
-}
-
-/// A lockout on this node, and what it blocks.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = LockoutInfo))]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LockoutDetails {
     /// An IPv4 address or IPv6 /64, or `0.0.0.0/0` for every address.
     pub address: String,
     pub locked_until: String,

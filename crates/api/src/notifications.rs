@@ -5,28 +5,6 @@ use zeroize::Zeroizing;
 
 use crate::text::SecretText;
 
-/// `PUT /v1/admin/notifications/{name}`, without the fields about access. [`DestinationBody`] has all fields.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct DestinationRequest {
-    /// HTTPS, or HTTP to a loopback address. It is never returned.
-    pub url: SecretText,
-    /// `webhook` (the default), `slack`, `teams` or `heartbeat`.
-    pub format: Option<String>,
-    /// Whether to send problems. By default, true unless `changes` is set.
-    pub problems: Option<bool>,
-    /// Sends the changes to secrets at or below this path. `/` stands for every KV mount.
-    pub changes: Option<String>,
-    /// How long a problem that a restart can cause, or the end of any problem, must last. 120 by default.
-    pub delay_secs: Option<u64>,
-    /// The time between the calls of a heartbeat. 60 by default.
-    pub interval_secs: Option<u64>,
-    /// Whether to replace a destination with this name, including its signing key.
-    #[serde(default)]
-    pub replace: bool,
-}
-
 /// The result of `PUT /v1/admin/notifications/{name}`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Deserialize)]
@@ -46,7 +24,7 @@ impl AddedDestination {
     }
 }
 
-/// A destination, without its URL and signing key.
+/// An item of `GET /v1/admin/notifications`: a destination, without its URL and signing key.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DestinationInfo {
@@ -62,6 +40,15 @@ pub struct DestinationInfo {
     /// When the failure, gap or problem began.
     pub since: Option<String>,
     pub cause: Option<String>,
+    /// Whose requests, decisions and grants it receives: `none`, the projects whose owners have `chosen` it, or `all`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access: Option<String>,
+    /// Whether it receives logins with an admin's rights.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub admin_logins: Option<bool>,
+    /// The vault's address in links, such as `https://vault.example.com`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vault_url: Option<String>,
 }
 
 /// The result of `POST /v1/admin/notifications/{name}/test`.
@@ -73,28 +60,11 @@ pub struct DestinationTest {
     pub cause: Option<String>,
 }
 
-/// What a destination receives about access. A replacement keeps each setting that is absent.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct AccessOptions {
-    /// Whose requests, decisions and grants to send: `none`, the projects whose owners have `chosen` it, or `all`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub access: Option<String>,
-    /// Whether to send logins with an admin's rights.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub admin_logins: Option<bool>,
-    /// The vault's address in links, such as `https://vault.example.com`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub vault_url: Option<String>,
-}
-
 /// `PUT /v1/admin/notifications/{name}`.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = DestinationRequest))]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
-pub struct DestinationBody {
+pub struct DestinationRequest {
     /// HTTPS, or HTTP to a loopback address. It is never returned.
     pub url: SecretText,
     /// `webhook` (the default), `slack`, `teams` or `heartbeat`.
@@ -119,11 +89,11 @@ pub struct DestinationBody {
     pub replace: bool,
 }
 
-impl DestinationBody {
+impl DestinationRequest {
     /// Returns a request in which every other field has its default.
     #[must_use]
-    pub fn new(url: SecretText) -> DestinationBody {
-        DestinationBody {
+    pub fn new(url: SecretText) -> DestinationRequest {
+        DestinationRequest {
             url,
             format: None,
             problems: None,
@@ -135,39 +105,6 @@ impl DestinationBody {
             vault_url: None,
             replace: false,
         }
-    }
-}
-
-impl From<&DestinationRequest> for DestinationBody {
-    fn from(request: &DestinationRequest) -> DestinationBody {
-        let url = SecretText::new(Zeroizing::new(request.url.expose().to_owned()));
-        DestinationBody {
-            format: request.format.clone(),
-            problems: request.problems,
-            changes: request.changes.clone(),
-            delay_secs: request.delay_secs,
-            interval_secs: request.interval_secs,
-            replace: request.replace,
-            ..DestinationBody::new(url)
-        }
-    }
-}
-
-/// An item of `GET /v1/admin/notifications`.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct DestinationDetails {
-    #[serde(flatten)]
-    pub destination: DestinationInfo,
-    #[serde(flatten)]
-    pub options: AccessOptions,
-}
-
-impl DestinationDetails {
-    #[must_use]
-    pub fn new(destination: DestinationInfo, options: AccessOptions) -> DestinationDetails {
-        DestinationDetails { destination, options }
     }
 }
 

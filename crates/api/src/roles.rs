@@ -15,70 +15,17 @@ pub struct Permission {
     pub path: String,
 }
 
-/// `POST /v1/roles`.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Debug, Clone, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct CreateRoleRequest {
-    pub name: String,
-    #[serde(default)]
-    pub description: Option<String>,
-    #[serde(default)]
-    pub is_admin: Option<bool>,
-    #[serde(default)]
-    #[cfg_attr(feature = "openapi", schema(value_type = Option<Vec<Permission>>))]
-    pub permissions: Option<Vec<Object<Permission>>>,
-}
-
-/// `PUT /v1/roles/{name}/permissions`.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Debug, Clone, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct SetPermissionsRequest {
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<Permission>))]
-    pub permissions: Vec<Object<Permission>>,
-}
-
-/// A role without its rules on full paths. See [`RoleDetails`].
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RoleInfo {
-    pub name: String,
-    pub description: Option<String>,
-    pub is_admin: bool,
-    pub permissions: Vec<Permission>,
-    pub created_at: String,
-}
-
 impl From<&Rule> for Permission {
     fn from(rule: &Rule) -> Permission {
         Permission { action: rule.action.as_str().to_owned(), path: rule.path.as_str().to_owned() }
     }
 }
 
-impl From<&Role> for RoleInfo {
-    fn from(role: &Role) -> RoleInfo {
-        RoleInfo {
-            name: role.name.to_string(),
-            description: role.description.as_ref().map(|text| text.as_str().to_owned()),
-            is_admin: role.is_admin,
-            permissions: role
-                .rules
-                .iter()
-                .filter(|rule| !rule.path.is_full())
-                .map(Permission::from)
-                .collect(),
-            created_at: rfc3339(role.created_at),
-        }
-    }
-}
-
 /// The body of `POST /v1/roles`.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = CreateRoleRequest))]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
-pub struct CreateRoleBody {
+pub struct CreateRoleRequest {
     pub name: String,
     pub description: Option<String>,
     pub is_admin: Option<bool>,
@@ -91,11 +38,10 @@ pub struct CreateRoleBody {
 }
 
 /// The body of `PUT /v1/roles/{name}/permissions`, which replaces the rules of both kinds.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = SetPermissionsRequest))]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
-pub struct SetPermissionsBody {
+pub struct SetPermissionsRequest {
     /// The rules of both kinds as they were read. If the role has others by now, nothing is changed.
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Vec<Permission>>))]
     pub replaces: Option<Vec<Object<Permission>>>,
@@ -106,10 +52,9 @@ pub struct SetPermissionsBody {
 }
 
 /// A role with all of its rules.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = RoleInfo))]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct RoleDetails {
+pub struct RoleInfo {
     pub name: String,
     pub description: Option<String>,
     pub is_admin: bool,
@@ -124,13 +69,19 @@ pub struct RoleDetails {
     pub warnings: Vec<String>,
 }
 
-impl RoleDetails {
+impl RoleInfo {
     #[must_use]
-    pub fn new(role: &Role, warnings: Vec<String>) -> RoleDetails {
-        let RoleInfo { name, description, is_admin, permissions, created_at } = role.into();
-        let path_permissions =
-            role.rules.iter().filter(|rule| rule.path.is_full()).map(Permission::from).collect();
-        RoleDetails { name, description, is_admin, permissions, path_permissions, created_at, warnings }
+    pub fn new(role: &Role, warnings: Vec<String>) -> RoleInfo {
+        let rules = |is_full| role.rules.iter().filter(move |rule| rule.path.is_full() == is_full);
+        RoleInfo {
+            name: role.name.to_string(),
+            description: role.description.as_ref().map(|text| text.as_str().to_owned()),
+            is_admin: role.is_admin,
+            permissions: rules(false).map(Permission::from).collect(),
+            path_permissions: rules(true).map(Permission::from).collect(),
+            created_at: rfc3339(role.created_at),
+            warnings,
+        }
     }
 
     /// Whether `rule`, entered in an edit of this role, is on a full path. A stored rule on names that begins with a

@@ -78,58 +78,18 @@ impl From<&Target> for TargetInfo {
 }
 
 /// Rules for generating a secret's value.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "GeneratorFields", into = "GeneratorFields")]
-pub struct GeneratorInfo {
-    pub length: u32,
-    /// The allowed characters. Each additional line is a required character set, added by [`GeneratorInfo::requiring`].
-    pub alphabet: String,
-}
-
-/// Separates the required character sets. It is never valid in an alphabet.
-const SET_SEPARATOR: char = '\n';
-
-/// Rules for generating a secret's value.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct GeneratorFields {
+pub struct GeneratorInfo {
     #[serde(default = "length_default")]
-    length: u32,
+    pub length: u32,
     #[serde(default = "alphabet_default")]
-    alphabet: String,
+    pub alphabet: String,
     /// Subsets of the alphabet. Each value contains at least one character from each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    require: Vec<String>,
+    pub require: Vec<String>,
 }
-
-impl From<GeneratorFields> for GeneratorInfo {
-    fn from(fields: GeneratorFields) -> GeneratorInfo {
-        // Replace newlines with another invalid character, so that they are rejected instead of acting as separators.
-        let plain = |text: &str| text.replace(SET_SEPARATOR, " ");
-        let sets: Vec<_> = fields.require.iter().map(|set| plain(set)).collect();
-        let info = GeneratorInfo { length: fields.length, alphabet: plain(&fields.alphabet) };
-        info.requiring(sets.iter().map(String::as_str))
-    }
-}
-
-impl From<GeneratorInfo> for GeneratorFields {
-    fn from(info: GeneratorInfo) -> GeneratorFields {
-        let (alphabet, require) = info.parts();
-        let require = require.map(str::to_owned).collect();
-        GeneratorFields { length: info.length, alphabet: alphabet.to_owned(), require }
-    }
-}
-
-#[cfg(feature = "openapi")]
-impl utoipa::PartialSchema for GeneratorInfo {
-    fn schema() -> utoipa::openapi::RefOr<utoipa::openapi::schema::Schema> {
-        GeneratorFields::schema()
-    }
-}
-
-#[cfg(feature = "openapi")]
-impl utoipa::ToSchema for GeneratorInfo {}
 
 fn length_default() -> u32 {
     LENGTH_DEFAULT
@@ -143,37 +103,28 @@ impl GeneratorInfo {
     /// Creates a generator of `length` characters. The alphabet defaults to base64url.
     #[must_use]
     pub fn new(length: u32, alphabet: Option<String>) -> GeneratorInfo {
-        GeneratorInfo { length, alphabet: alphabet.unwrap_or_else(alphabet_default) }
+        GeneratorInfo { length, alphabet: alphabet.unwrap_or_else(alphabet_default), require: Vec::new() }
     }
 
     /// Requires at least one character from each set, such as `0123456789` for a digit.
     #[must_use]
     pub fn requiring<'s>(mut self, sets: impl IntoIterator<Item = &'s str>) -> GeneratorInfo {
-        for set in sets {
-            self.alphabet.push(SET_SEPARATOR);
-            self.alphabet.push_str(set);
-        }
+        self.require.extend(sets.into_iter().map(str::to_owned));
         self
-    }
-
-    /// Splits the alphabet from the required sets.
-    fn parts(&self) -> (&str, impl Iterator<Item = &str>) {
-        let mut lines = self.alphabet.split(SET_SEPARATOR);
-        (lines.next().unwrap_or_default(), lines)
     }
 
     /// # Errors
     /// [`GeneratorError`](domain::GeneratorError) if the generator is invalid.
     pub fn parse(&self) -> Result<domain::Generator, domain::GeneratorError> {
-        let (alphabet, required) = self.parts();
-        domain::Generator::new(self.length, alphabet)?.with_required_sets(required)
+        let required = self.require.iter().map(String::as_str);
+        domain::Generator::new(self.length, &self.alphabet)?.with_required_sets(required)
     }
 }
 
 impl From<&domain::Generator> for GeneratorInfo {
     fn from(generator: &domain::Generator) -> GeneratorInfo {
-        let info = GeneratorInfo { length: generator.length(), alphabet: generator.alphabet().to_owned() };
-        info.requiring(generator.required())
+        GeneratorInfo::new(generator.length(), Some(generator.alphabet().to_owned()))
+            .requiring(generator.required())
     }
 }
 
@@ -242,6 +193,6 @@ mod tests {
         );
         let line_break = r#"{"alphabet":"abcdefghijklmnop\nabc"}"#;
         let refused = serde_json::from_str::<GeneratorInfo>(line_break).unwrap().parse();
-        assert_eq!(refused, Err(domain::GeneratorError::Alphabet), "a newline must not add a required set");
+        assert_eq!(refused, Err(domain::GeneratorError::Alphabet));
     }
 }

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 /// `POST /v1/admin/kms/keys/replace`. Exactly one field must be given.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 #[serde(deny_unknown_fields)]
 pub struct ReplaceKeyRequest {
     /// Selects the cluster's integrity key.

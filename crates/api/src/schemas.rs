@@ -8,8 +8,8 @@ use utoipa::openapi::schema::{
 };
 use utoipa::{PartialSchema, ToSchema};
 
-use crate::material::MetadataAnswer;
-use crate::secrets::{Kind, SecretMetadata, SecretValue};
+use crate::history::SecretMaterial;
+use crate::secrets::Kind;
 use crate::text::SecretText;
 use crate::written::{WrittenSecret, WrittenVersion};
 
@@ -24,7 +24,7 @@ impl PartialSchema for SecretText {
 impl ToSchema for SecretText {}
 
 /// Has either a value or a username and password, depending on the format.
-impl PartialSchema for SecretValue {
+impl PartialSchema for SecretMaterial {
     fn schema() -> RefOr<Schema> {
         let both = OneOfBuilder::new()
             .item(Schema::Object(opaque()))
@@ -33,7 +33,11 @@ impl PartialSchema for SecretValue {
     }
 }
 
-impl ToSchema for SecretValue {
+impl ToSchema for SecretMaterial {
+    fn name() -> Cow<'static, str> {
+        "SecretValue".into()
+    }
+
     fn schemas(schemas: &mut Vec<(String, RefOr<Schema>)>) {
         schemas.push((Kind::name().into_owned(), Kind::schema()));
     }
@@ -43,7 +47,7 @@ impl PartialSchema for WrittenSecret {
     fn schema() -> RefOr<Schema> {
         let forms = AnyOfBuilder::new()
             .description(Some("Has the value only for a caller who could read it"))
-            .item(Ref::from_schema_name(SecretValue::name()))
+            .item(Ref::from_schema_name(SecretMaterial::name()))
             .item(Ref::from_schema_name(WrittenVersion::name()));
         Schema::AnyOf(forms.build()).into()
     }
@@ -51,7 +55,7 @@ impl PartialSchema for WrittenSecret {
 
 impl ToSchema for WrittenSecret {
     fn schemas(schemas: &mut Vec<(String, RefOr<Schema>)>) {
-        schemas.push((SecretValue::name().into_owned(), SecretValue::schema()));
+        schemas.push((SecretMaterial::name().into_owned(), SecretMaterial::schema()));
         schemas.push((WrittenVersion::name().into_owned(), WrittenVersion::schema()));
         WrittenVersion::schemas(schemas);
     }
@@ -64,34 +68,6 @@ fn opaque() -> Object {
         .property("encoding", base64.build())
         .property("data", ObjectBuilder::new().schema_type(Type::Object).build())
         .build()
-}
-
-/// Extends the first release's schema with optional fields.
-impl PartialSchema for MetadataAnswer {
-    fn schema() -> RefOr<Schema> {
-        let RefOr::T(Schema::Object(base)) = SecretMetadata::schema() else {
-            return SecretMetadata::schema();
-        };
-        let number = ObjectBuilder::new().schema_type(Type::Integer).minimum(Some(0.0)).maximum(Some(100.0));
-        let text = ObjectBuilder::new().schema_type(Type::String);
-        let texts = ObjectBuilder::new().schema_type(Type::Object).additional_properties(Some(text));
-        let all = ObjectBuilder::from(base).property("versions_max", number.build());
-        let readable = ObjectBuilder::new()
-            .schema_type(Type::Boolean)
-            .description(Some("false if the current version is deleted or the secret has no versions"));
-        let all = all.property("custom_metadata", texts.build()).property("readable", readable.build());
-        Schema::Object(all.build()).into()
-    }
-}
-
-impl ToSchema for MetadataAnswer {
-    fn name() -> Cow<'static, str> {
-        SecretMetadata::name()
-    }
-
-    fn schemas(schemas: &mut Vec<(String, RefOr<Schema>)>) {
-        SecretMetadata::schemas(schemas);
-    }
 }
 
 fn value_schema(format: &str, fields: &[&str]) -> Object {

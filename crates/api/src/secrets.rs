@@ -1,18 +1,20 @@
 //! Wire types for secrets.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use hyperion_vault_core::secret as domain;
-use hyperion_vault_core::secret::{Secret, Version, VersionNumber};
-use hyperion_vault_core::time::{Seconds, Timestamp};
+use hyperion_vault_core::secret::Secret;
+use hyperion_vault_core::time::Seconds;
 use serde::de::{Error, Unexpected, Visitor};
-use serde::ser::SerializeMap;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize};
 use zeroize::Zeroizing;
 
+use crate::history::Material;
+use crate::material::{JsonText, base64, unique_string_map};
 use crate::rotation::{GeneratorInfo, RotationInfo, TargetInfo, nullable};
 use crate::text::SecretText;
-use crate::time::{parse_rfc3339, rfc3339};
+use crate::time::rfc3339;
 
 /// Response header with the percent-encoded full path that a name in the built-in mount resembles: `/payroll/key` for
 /// `payroll/key`, if there is a mount at `payroll`.
@@ -61,8 +63,8 @@ pub enum Format {
     UserPass,
 }
 
-/// `POST /v1/secrets`. The format depends on whether `value` or `username` and `password` are given. An automatic
-/// secret's value is generated if omitted.
+/// `POST /v1/secrets`. The format depends on whether `value`, `value_base64`, `data`, or `username` and `password` are
+/// given. An automatic secret's value is generated if omitted.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -71,6 +73,13 @@ pub struct CreateSecretRequest {
     pub kind: Kind,
     #[serde(default)]
     pub value: Option<SecretText>,
+    /// A base64-encoded binary value.
+    #[serde(default)]
+    pub value_base64: Option<SecretText>,
+    /// A JSON object.
+    #[serde(default)]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Object>))]
+    pub data: Option<JsonText>,
     #[serde(default)]
     pub username: Option<SecretText>,
     #[serde(default)]
@@ -81,19 +90,50 @@ pub struct CreateSecretRequest {
     pub rotation_interval_secs: Option<u64>,
     #[serde(default)]
     pub grace_period_secs: Option<u64>,
+    /// Number of past versions to keep, 0 to 100.
+    #[serde(default)]
+    pub versions_max: Option<u64>,
+    /// Key-value metadata, stored unencrypted.
+    #[serde(default, deserialize_with = "unique_string_map")]
+    pub custom_metadata: Option<BTreeMap<String, String>>,
     #[serde(default)]
     pub target: Option<TargetInfo>,
     #[serde(default)]
     pub generator: Option<GeneratorInfo>,
 }
 
-/// `PUT /v1/secrets/{name}`. Omitted fields are unchanged. `null` removes `target` or `generator`.
+impl CreateSecretRequest {
+    /// Returns the request for a manual secret with this value and the default settings.
+    #[must_use]
+    pub fn new(name: &str, material: &Material) -> CreateSecretRequest {
+        UpdateSecretRequest::default().with_value(material).into_create(name)
+    }
+
+    /// Whether the request leaves the value to the server.
+    #[must_use]
+    pub fn is_generated(&self) -> bool {
+        self.value.is_none() && self.value_base64.is_none() && self.data.is_none() && self.password.is_none()
+    }
+}
+
+/// `PUT /v1/secrets/{name}`. Omitted fields are unchanged. `null` removes `target` or `generator`, and resets
+/// `versions_max` to the default.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct UpdateSecretRequest {
+    /// `manual` turns rotation off and removes the target and generator. `automatic` turns it on.
+    #[serde(default)]
+    pub kind: Option<Kind>,
     #[serde(default)]
     pub value: Option<SecretText>,
+    /// A base64-encoded binary value.
+    #[serde(default)]
+    pub value_base64: Option<SecretText>,
+    /// A JSON object.
+    #[serde(default)]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Object>))]
+    pub data: Option<JsonText>,
     #[serde(default)]
     pub username: Option<SecretText>,
     #[serde(default)]
@@ -105,11 +145,70 @@ pub struct UpdateSecretRequest {
     #[serde(default)]
     pub grace_period_secs: Option<u64>,
     #[serde(default, deserialize_with = "nullable")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub versions_max: Option<Option<u64>>,
+    /// Replaces all existing custom metadata.
+    #[serde(default, deserialize_with = "unique_string_map")]
+    pub custom_metadata: Option<BTreeMap<String, String>>,
+    #[serde(default, deserialize_with = "nullable")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<TargetInfo>))]
     pub target: Option<Option<TargetInfo>>,
     #[serde(default, deserialize_with = "nullable")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<GeneratorInfo>))]
     pub generator: Option<Option<GeneratorInfo>>,
+    /// Sets the dates (`YYYY-MM-DD`) on which a vendor expires keys of a map. The empty key stands for the whole secret.
+    /// `null` removes a date. Other dates are kept, even if `custom_metadata` is replaced.
+    #[serde(default)]
+    pub expires: Option<BTreeMap<String, Option<String>>>,
+    /// Sets entries of the custom metadata, and keeps the others. `null` removes an entry. Excludes `custom_metadata`.
+    #[serde(default)]
+    pub merge_metadata: Option<BTreeMap<String, Option<String>>>,
+    /// Whether the rotation target already has the new password. The client sends this as `?apply=false`.
+    #[serde(skip)]
+    pub is_applied: bool,
+    /// The secrets that the new value was taken from, so that offboarding follows it. The client sends them as `?source=`.
+    #[serde(skip)]
+    pub sources: Vec<String>,
+}
+
+impl UpdateSecretRequest {
+    /// Adds a copy of the value, in the fields for its format.
+    #[must_use]
+    pub fn with_value(mut self, material: &Material) -> UpdateSecretRequest {
+        let copy = |text: &SecretText| Zeroizing::new(text.expose().to_owned());
+        match material {
+            Material::Text(value) => self.value = Some(SecretText::new(copy(value))),
+            Material::Bytes(bytes) => self.value_base64 = Some(SecretText::new(base64(bytes))),
+            Material::UserPass { username, password } => {
+                self.username = Some(SecretText::new(copy(username)));
+                self.password = Some(SecretText::new(copy(password)));
+            }
+            Material::Map(json) => self.data = Some(JsonText(copy(json))),
+        }
+        self
+    }
+
+    /// Returns the request that creates the secret instead, as a manual one unless `kind` is set. It lacks what only an
+    /// update has: `expires`, `merge_metadata`, `is_applied` and `sources`.
+    #[must_use]
+    pub fn into_create(self, name: &str) -> CreateSecretRequest {
+        CreateSecretRequest {
+            name: name.to_owned(),
+            kind: self.kind.unwrap_or(Kind::Manual),
+            value: self.value,
+            value_base64: self.value_base64,
+            data: self.data,
+            username: self.username,
+            password: self.password,
+            description: self.description,
+            rotation_interval_secs: self.rotation_interval_secs,
+            grace_period_secs: self.grace_period_secs,
+            versions_max: self.versions_max.flatten(),
+            custom_metadata: self.custom_metadata,
+            target: self.target.flatten(),
+            generator: self.generator.flatten(),
+        }
+    }
 }
 
 /// `POST /v1/secrets/{name}/verify`.
@@ -136,55 +235,8 @@ pub struct BatchReadRequest {
     pub names: Vec<String>,
 }
 
-/// The value of one version.
-pub enum MaterialText {
-    Opaque { value: SecretText },
-    UserPass { username: SecretText, password: SecretText },
-}
-
-/// A secret and its value. Serialize it with [`SecretValue::to_json`], which wipes its buffer.
-pub struct SecretValue {
-    pub name: String,
-    pub kind: Kind,
-    pub format: Format,
-    pub version: u64,
-    pub material: MaterialText,
-    /// When this version was created.
-    pub created_at: Timestamp,
-}
-
 /// Capacity for everything but the value: field names, punctuation, the name and a timestamp.
-const VALUE_FRAME_BYTES: usize = 512;
-impl SecretValue {
-    /// Serializes into a buffer that is wiped on drop.
-    ///
-    /// # Errors
-    /// Never fails in practice.
-    pub fn to_json(&self) -> Result<Zeroizing<Vec<u8>>, serde_json::Error> {
-        wiped_json(self.json_bytes_max(), self)
-    }
-
-    /// Serializes a list into a buffer that is wiped on drop.
-    ///
-    /// # Errors
-    /// Never fails in practice.
-    pub fn list_to_json(values: &[SecretValue]) -> Result<Zeroizing<Vec<u8>>, serde_json::Error> {
-        wiped_json(values.iter().map(SecretValue::json_bytes_max).sum(), values)
-    }
-
-    /// An upper bound on the serialized size.
-    #[must_use]
-    pub fn json_bytes_max(&self) -> usize {
-        let material = match &self.material {
-            MaterialText::Opaque { value } => escaped_bytes(value),
-            MaterialText::UserPass { username, password } => {
-                escaped_bytes(username) + escaped_bytes(password)
-            }
-        };
-        material + VALUE_FRAME_BYTES
-    }
-}
-
+pub(crate) const VALUE_FRAME_BYTES: usize = 512;
 /// Preallocates the buffer, because reallocation would leave unwiped copies.
 pub(crate) fn wiped_json<T: Serialize + ?Sized>(
     size: usize,
@@ -205,64 +257,6 @@ pub(crate) fn escaped_bytes(text: &SecretText) -> usize {
     text.expose().bytes().map(escaped).sum()
 }
 
-/// Implemented manually, because types that hold plaintext must not derive traits that expose it.
-impl Serialize for SecretValue {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(None)?;
-        self.serialize_members(&mut map)?;
-        map.end()
-    }
-}
-
-impl SecretValue {
-    pub(crate) fn serialize_members<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-        map.serialize_entry("name", &self.name)?;
-        map.serialize_entry("kind", &self.kind)?;
-        map.serialize_entry("format", &self.format)?;
-        map.serialize_entry("version", &self.version)?;
-        match &self.material {
-            MaterialText::Opaque { value } => map.serialize_entry("value", value.expose())?,
-            MaterialText::UserPass { username, password } => {
-                map.serialize_entry("username", username.expose())?;
-                map.serialize_entry("password", password.expose())?;
-            }
-        }
-        map.serialize_entry("created_at", &rfc3339(self.created_at))
-    }
-}
-
-impl<'de> Deserialize<'de> for SecretValue {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<SecretValue, D::Error> {
-        #[derive(Deserialize)]
-        struct Fields {
-            name: String,
-            kind: Kind,
-            format: Format,
-            version: u64,
-            value: Option<SecretText>,
-            username: Option<SecretText>,
-            password: Option<SecretText>,
-            created_at: String,
-        }
-        let fields = Fields::deserialize(deserializer)?;
-        let material = match (fields.format, fields.value, fields.username, fields.password) {
-            (Format::Opaque, Some(value), None, None) => MaterialText::Opaque { value },
-            (Format::UserPass, None, Some(username), Some(password)) => {
-                MaterialText::UserPass { username, password }
-            }
-            _ => return Err(D::Error::custom("the value fields do not match the format")),
-        };
-        Ok(SecretValue {
-            name: fields.name,
-            kind: fields.kind,
-            format: fields.format,
-            version: fields.version,
-            material,
-            created_at: parse_rfc3339(&fields.created_at).map_err(D::Error::custom)?,
-        })
-    }
-}
-
 /// A secret's metadata, without its value.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -281,6 +275,24 @@ pub struct SecretMetadata {
     pub generator: Option<GeneratorInfo>,
     /// Rotation status. `null` for a manual secret.
     pub rotation: Option<RotationInfo>,
+    /// Number of past versions to keep. Absent if the default for the kind applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
+    pub versions_max: Option<u64>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub custom_metadata: BTreeMap<String, String>,
+    /// `false` if the current version is deleted or the secret has no versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
+    pub readable: Option<bool>,
+}
+
+impl SecretMetadata {
+    /// Whether there is a value to read.
+    #[must_use]
+    pub fn is_readable(&self) -> bool {
+        self.readable != Some(false)
+    }
 }
 
 /// One version of `GET /v1/versions/{name}`.
@@ -314,7 +326,7 @@ impl From<domain::SecretKind> for Kind {
 impl From<domain::SecretFormat> for Format {
     fn from(format: domain::SecretFormat) -> Format {
         match format {
-            // Report maps as opaque so that older clients can still parse listings.
+            // The documented formats have no map. A read tells it apart by `data`.
             domain::SecretFormat::Opaque | domain::SecretFormat::Map => Format::Opaque,
             domain::SecretFormat::UserPass => Format::UserPass,
         }
@@ -337,19 +349,9 @@ impl From<&Secret> for SecretMetadata {
             target: secret.target.as_ref().map(TargetInfo::from),
             generator: secret.generator.as_ref().map(GeneratorInfo::from),
             rotation: RotationInfo::of(secret),
-        }
-    }
-}
-
-impl VersionInfo {
-    /// Extracts a version's metadata.
-    #[must_use]
-    pub fn of(number: VersionNumber, version: &Version, current: VersionNumber) -> VersionInfo {
-        VersionInfo {
-            version: number.get(),
-            created_at: rfc3339(version.created_at),
-            expires_at: version.expires_at.map(rfc3339),
-            current: number == current,
+            versions_max: None,
+            custom_metadata: BTreeMap::new(),
+            readable: None,
         }
     }
 }

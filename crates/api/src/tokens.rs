@@ -10,19 +10,6 @@ use zeroize::Zeroizing;
 use crate::text::SecretText;
 use crate::time::rfc3339;
 
-/// `POST /v1/tokens`.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Debug, Clone, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct IssueTokenRequest {
-    pub name: String,
-    pub role: String,
-    #[serde(default)]
-    pub expires_in_secs: Option<u64>,
-    #[serde(default)]
-    pub allowed_ips: Option<Vec<String>>,
-}
-
 /// A new token, which is returned only once.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Deserialize)]
@@ -110,11 +97,10 @@ impl From<&ServiceToken> for GivenTokenInfo {
 }
 
 /// The body of `POST /v1/tokens`. It needs at least one role or policy.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = IssueTokenRequest))]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
-pub struct IssueTokenBody {
+pub struct IssueTokenRequest {
     pub name: String,
     /// Added to `roles`.
     pub role: Option<String>,
@@ -124,22 +110,6 @@ pub struct IssueTokenBody {
     pub policies: Vec<String>,
     pub expires_in_secs: Option<u64>,
     pub allowed_ips: Option<Vec<String>>,
-}
-
-impl IssueTokenBody {
-    /// The first role is sent as `role`, which older servers require.
-    #[must_use]
-    pub fn new(name: &str, roles: &[String], policies: &[String]) -> IssueTokenBody {
-        let role = roles.first().cloned();
-        let roles = roles.iter().skip(1).cloned().collect();
-        IssueTokenBody {
-            name: name.to_owned(),
-            role,
-            roles,
-            policies: policies.to_vec(),
-            ..IssueTokenBody::default()
-        }
-    }
 }
 
 /// The body of `POST /v1/admin/tokens/lookup` and `POST /v1/admin/tokens/revoke`.

@@ -2,10 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::material::CreateSecretBody;
 use crate::secrets::{Format, Kind};
 
-/// The fields of a `SecretValue` without the value.
+/// The fields of a read, without the value.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WrittenVersion {
@@ -20,11 +19,3 @@ pub struct WrittenVersion {
 /// Stands for either form in the OpenAPI document.
 #[cfg(feature = "openapi")]
 pub struct WrittenSecret;
-
-impl CreateSecretBody {
-    /// Whether the request leaves the value to the server.
-    #[must_use]
-    pub fn is_generated(&self) -> bool {
-        self.value.is_none() && self.value_base64.is_none() && self.data.is_none() && self.password.is_none()
-    }
-}

@@ -84,7 +84,7 @@ mod tests {
     }
 
     fn refused(status: u16, message: &str) -> ClientError {
-        ClientError::Refused { status, message: message.to_owned(), request_id: None }
+        ClientError::refused(status, message.to_owned())
     }
 
     #[tokio::test(start_paused = true)]

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use hyperion_vault_api::client::{Client, ClientError};
-use hyperion_vault_api::history::{DescribedSecret, Material, SecretMaterial};
+use hyperion_vault_api::history::{Material, SecretMaterial};
+use hyperion_vault_api::secrets::SecretMetadata;
 use hyperion_vault_formats::{Entries, VariableError, Variables, read_map};
 use zeroize::Zeroizing;
 
@@ -81,7 +82,7 @@ impl Collection {
         let at = client.locate(name).await?;
         let (secret, poll_within) = match at.engine() {
             Some(_) => engine::read(&at).await.map(|(secret, time)| (secret, Some(time)))?,
-            None => (client.read_material(name, None).await?, None),
+            None => (client.read_secret(name, None).await?, None),
         };
         Ok(Collection {
             secrets: vec![secret],
@@ -133,12 +134,12 @@ impl Collection {
 
     /// Returns `None` for an empty folder. Skips secrets whose current version is deleted.
     async fn read_folder(client: &Client, folder: &str) -> Result<Option<Collection>, ReadError> {
-        let listed = client.describe_secrets(folder, "").await;
+        let listed = client.list_secrets(folder, "").await;
         let listed = listed.map_err(|error| ReadError { secret: folder.to_owned(), error })?;
         let marked = listed.iter().filter(|secret| keeps_case(secret));
-        let keep_case = marked.map(|secret| secret.metadata.name.clone()).collect();
-        let existing = listed.into_iter().filter(DescribedSecret::is_readable);
-        let names: Vec<_> = existing.map(|secret| secret.metadata.name).collect();
+        let keep_case = marked.map(|secret| secret.name.clone()).collect();
+        let existing = listed.into_iter().filter(SecretMetadata::is_readable);
+        let names: Vec<_> = existing.map(|secret| secret.name).collect();
         let read = bulk::run(&names, |name| read_if_exists(client, name)).await;
         let read = read.map_err(|BulkError { item, error, .. }| ReadError { secret: item.clone(), error })?;
         let secrets: Vec<_> = read.into_iter().flatten().collect();
@@ -205,7 +206,7 @@ impl Collection {
     }
 }
 
-pub(crate) fn keeps_case(secret: &DescribedSecret) -> bool {
+pub(crate) fn keeps_case(secret: &SecretMetadata) -> bool {
     secret.custom_metadata.get(KEEP_CASE.0).is_some_and(|value| value == KEEP_CASE.1)
 }
 
@@ -214,16 +215,16 @@ pub(crate) async fn read_value(client: &Client, name: &str) -> Result<SecretMate
     Collection::read_one(client, name).await?.secrets.pop().ok_or(ClientError::Unreadable)
 }
 
-/// Returns `None` if the secret was deleted after the listing, or an older server listed a deleted secret.
+/// Returns `None` if the secret was deleted after the listing.
 async fn read_if_exists(client: &Client, secret: &str) -> Result<Option<SecretMaterial>, ClientError> {
-    match client.read_material(secret, None).await {
+    match client.read_secret(secret, None).await {
         Err(error) if error.status() == Some(NOT_FOUND) => Ok(None),
         result => result.map(Some),
     }
 }
 
 fn not_found(message: &str) -> ClientError {
-    ClientError::Refused { status: NOT_FOUND, message: message.to_owned(), request_id: None }
+    ClientError::refused(NOT_FOUND, message.to_owned())
 }
 
 fn secret_items(secret: &SecretMaterial, folder: Option<&str>, keep_case: bool) -> anyhow::Result<Vec<Item>> {

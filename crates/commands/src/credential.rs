@@ -106,13 +106,13 @@ async fn read(client: &Client, from: &str, id: &str) -> anyhow::Result<Zeroizing
         let response = read_value(client, from).await.map_err(with_hint)?;
         return find_field(&response, id)?.with_context(|| format!("{from} has no field {id}"));
     }
-    let missing = match client.read_material(&format!("{from}/{id}"), None).await {
+    let missing = match client.read_secret(&format!("{from}/{id}"), None).await {
         Ok(secret) => return Ok(primary_value(&secret)),
         // A token may have access to the map but not to a folder with the same name.
         Err(error) if matches!(error.status(), Some(DENIED | NOT_FOUND)) => error,
         Err(error) => return Err(with_hint(error)),
     };
-    match client.read_material(from, None).await {
+    match client.read_secret(from, None).await {
         Ok(map) if matches!(map.material, Material::Map(_)) => {
             find_field(&map, id)?.with_context(|| format!("{from} has no key {id}"))
         }

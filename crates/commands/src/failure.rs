@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use hyperion_vault_admin::AdminError;
 use hyperion_vault_api::browser_login::LOG_IN_AGAIN;
-use hyperion_vault_api::client::{ClientError, Unreached};
+use hyperion_vault_api::client::{ClientError, OUTDATED_SERVER, Unreached};
 use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_api::projects::PROJECT_ADVICE;
 use hyperion_vault_core::shell::ShellCommand;
@@ -31,13 +31,14 @@ const UNAVAILABLE: u8 = 5;
 const NOT_STARTED: u8 = 126;
 const NO_PROGRAM: u8 = 127;
 
+/// Starts the server's refusal of a body that it cannot parse, for example because of an unknown field.
+const UNKNOWN_BODY: &str = "invalid request body: ";
+const UPGRADE_HINT: &str = "if the vault is older than this client, upgrade its nodes";
+
 /// API terms in server errors, and their CLI equivalents.
 const FLAG_NAMES: [(&str, &str); 15] = [
     ("set kind to manual", "run `secret set NAME --no-rotation`"),
-    (
-        "invalid request body: ",
-        "the server does not understand the request, and may be older than this client: ",
-    ),
+    (UNKNOWN_BODY, "the server does not understand the request: "),
     ("send its current version in", "pass its current version with"),
     ("If-Match", "--if-version"),
     ("rotation_interval_secs", "--rotate-every"),
@@ -106,7 +107,7 @@ pub fn with_hint(error: ClientError) -> anyhow::Error {
 /// Like [`with_hint`], for a route that earlier releases lack.
 pub(crate) fn with_upgrade_hint(error: ClientError) -> anyhow::Error {
     if lacks_route(&error) {
-        return anyhow::anyhow!("this vault is older than the client; upgrade all of its nodes");
+        return anyhow::anyhow!(OUTDATED_SERVER);
     }
     with_hint(error)
 }
@@ -160,6 +161,9 @@ fn hint_for(error: &ClientError) -> Option<String> {
         _ if error.has_code(ErrorCode::ProjectNotFound) => Some(
             "check the name with `hyperion-vault project list`; an admin adopts an existing folder with `project create NAME`",
         ),
+        (ClientError::Unreadable, _) => Some(UPGRADE_HINT),
+        _ if error.has_code(ErrorCode::UnknownParameter) => Some(UPGRADE_HINT),
+        (ClientError::Refused { message, .. }, _) if message.starts_with(UNKNOWN_BODY) => Some(UPGRADE_HINT),
         (ClientError::Unreachable(tried), _) => connection_hint(tried),
         _ => None,
     };
@@ -280,14 +284,15 @@ fn translate_error(error: ClientError) -> ClientError {
             status: status @ (INVALID | CONFLICT | PRECONDITION_FAILED),
             message,
             request_id,
-        } => ClientError::Refused { status, message: use_flag_names(&message), request_id },
-        ClientError::Refused { status: 401, request_id, message } => {
+            code,
+        } => ClientError::Refused { status, message: use_flag_names(&message), request_id, code },
+        ClientError::Refused { status: 401, request_id, message, code } => {
             // The first clause is about an HTTP header. Any others give the cause.
             let cause = message
                 .split_once("; ")
                 .map_or("the token is missing, invalid or expired", |(_, cause)| cause);
             let message = format!("authentication required: {cause}");
-            ClientError::Refused { status: 401, message, request_id }
+            ClientError::Refused { status: 401, message, request_id, code }
         }
         error => error,
     }
@@ -383,7 +388,7 @@ mod tests {
     fn errors_name_cli_flags() {
         let rejection = |status, message: &str| {
             let message = message.to_owned();
-            with_hint(ClientError::Refused { status, message, request_id: None }).to_string()
+            with_hint(ClientError::refused(status, message)).to_string()
         };
         let output_text = rejection(400, "rotation_interval_secs is required for an automatic secret");
         assert!(output_text.starts_with("--rotate-every is required"), "{output_text}");

@@ -34,7 +34,7 @@ pub(crate) fn all_fields(secret: &SecretMaterial) -> anyhow::Result<Vec<Field>> 
     })
 }
 
-/// Returns the named field. For a map without a `value` key, `value` is the whole map, as older clients expect.
+/// Returns the named field. For a map without a `value` key, `value` is the whole map, as in the API.
 ///
 /// # Errors
 /// Fails if a map cannot be parsed.

@@ -11,9 +11,9 @@ use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
 use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::owners::ProjectTokenRequest;
-use hyperion_vault_api::roles::{Permission, RoleDetails};
+use hyperion_vault_api::roles::{Permission, RoleInfo};
 use hyperion_vault_api::time::parse_rfc3339;
-use hyperion_vault_api::tokens::{GivenTokenInfo, IssueTokenBody, IssuedToken, TokenDetails};
+use hyperion_vault_api::tokens::{GivenTokenInfo, IssueTokenRequest, IssuedToken, TokenDetails};
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::time::Timestamp;
@@ -24,10 +24,9 @@ use crate::admin::access::kept::Lost;
 use crate::admin::access::show_holders;
 use crate::confirm::confirm;
 use crate::duration::parse_secs;
-use crate::failure::with_hint;
-use crate::http_status::INVALID;
+use crate::failure::{with_hint, with_upgrade_hint};
 use crate::output::{self, Format, line, or_dash, report_error, secret_line, table, whole_secs};
-use crate::project::{IN_PROJECT, Levels, Scope, explain};
+use crate::project::{IN_PROJECT, Levels, Scope};
 use crate::remote::{Remote, block_on};
 
 const ADMIN_RECOVERY_HINT: &str = "to regain admin access, restart a node with a new VAULT_BOOTSTRAP_TOKEN";
@@ -153,22 +152,21 @@ pub fn run_role(args: &RoleArgs) -> anyhow::Result<()> {
     block_on(async {
         match &args.command {
             RoleCommand::Create(CreateRole { name, allow, admin, description, format }) => {
-                let created =
-                    client.create_role_with_paths(name, description.as_deref(), *admin, allow).await;
+                let created = client.create_role(name, description.as_deref(), *admin, allow).await;
                 print_role(format, &created.map_err(with_hint)?, |role| format!("created role {}", role.name))
             }
             RoleCommand::List(ListRoles { format }) => {
-                let roles = client.list_role_details().await.map_err(with_hint)?;
+                let roles = client.list_roles().await.map_err(with_hint)?;
                 output::print(format, &roles, |roles| roles_table(roles))
             }
             RoleCommand::Show(ShowRole { name, format }) => {
-                let role = client.read_role_details(name).await.map_err(with_hint)?;
+                let role = client.read_role(name).await.map_err(with_hint)?;
                 print_role(format, &role, |role| roles_table(std::slice::from_ref(role)))
             }
             RoleCommand::Edit(args) => edit_role(&client, args).await,
             RoleCommand::Set(SetRole { name, allow, nothing: _, format }) => {
                 let role = editable_role(&client, name).await?;
-                let changed = client.set_rules(&role, allow).await.map_err(with_hint)?;
+                let changed = client.set_permissions(&role, allow, false).await.map_err(with_hint)?;
                 print_role(format, &changed, |role| format!("updated role {}", role.name))
             }
             RoleCommand::Delete(DeleteRole { name, yes }) => {
@@ -182,8 +180,8 @@ pub fn run_role(args: &RoleArgs) -> anyhow::Result<()> {
     })
 }
 
-async fn editable_role(client: &Client, name: &str) -> anyhow::Result<RoleDetails> {
-    let role = client.read_role_details(name).await.map_err(with_hint)?;
+async fn editable_role(client: &Client, name: &str) -> anyhow::Result<RoleInfo> {
+    let role = client.read_role(name).await.map_err(with_hint)?;
     if role.is_admin {
         bail!("{name} is an admin role and always has full access; create another role for its holders");
     }
@@ -204,18 +202,18 @@ async fn edit_role(client: &Client, args: &EditRole) -> anyhow::Result<()> {
             rules.push(rule.clone());
         }
     }
-    let changed = client.edit_rules(&role, &rules).await.map_err(with_hint)?;
+    let changed = client.set_permissions(&role, &rules, true).await.map_err(with_hint)?;
     print_role(format, &changed, |role| roles_table(std::slice::from_ref(role)))
 }
 
-fn print_role(format: &Format, role: &RoleDetails, text: fn(&RoleDetails) -> String) -> anyhow::Result<()> {
+fn print_role(format: &Format, role: &RoleInfo, text: fn(&RoleInfo) -> String) -> anyhow::Result<()> {
     for warning in &role.warnings {
         report_error(&format!("warning: {}", output::printable(warning)));
     }
     output::print(format, role, text)
 }
 
-fn roles_table(roles: &[RoleDetails]) -> String {
+fn roles_table(roles: &[RoleInfo]) -> String {
     let rows = roles.iter().map(|role| {
         let rules = role
             .permissions
@@ -360,7 +358,7 @@ async fn show_token(client: &Client, args: &ShowToken) -> anyhow::Result<()> {
 /// Whether `name` is the only active admin token. Returns `false` on errors, which must not block revoking a stolen
 /// token.
 async fn is_last_admin(client: &Client, name: &str) -> bool {
-    let (Ok(tokens), Ok(roles)) = (tokens_of_kind(client, "named").await, client.list_role_details().await)
+    let (Ok(tokens), Ok(roles)) = (client.list_token_details("named").await, client.list_roles().await)
     else {
         return false;
     };
@@ -368,7 +366,7 @@ async fn is_last_admin(client: &Client, name: &str) -> bool {
 }
 
 /// Returns the active admin token if there is exactly one.
-fn only_admin<'a>(tokens: &'a [TokenDetails], roles: &[RoleDetails], now: Timestamp) -> Option<&'a str> {
+fn only_admin<'a>(tokens: &'a [TokenDetails], roles: &[RoleInfo], now: Timestamp) -> Option<&'a str> {
     let is_admin =
         |token: &&TokenDetails| roles.iter().any(|role| role.is_admin && token.roles.contains(&role.name));
     let is_live = |token: &&TokenDetails| token.revoked_at.is_none() && !has_expired(token, now);
@@ -382,7 +380,7 @@ fn has_expired(token: &TokenDetails, now: Timestamp) -> bool {
 
 async fn list(client: &Client, args: &ListTokens) -> anyhow::Result<()> {
     if args.given {
-        let tokens = client.list_given_tokens().await.map_err(with_hint)?;
+        let tokens = client.list_given_tokens(None).await.map_err(with_hint)?;
         return output::print(&args.format, &tokens, |tokens| service_tokens_table(tokens));
     }
     if args.format.json && !args.all {
@@ -390,21 +388,8 @@ async fn list(client: &Client, args: &ListTokens) -> anyhow::Result<()> {
             String::new()
         });
     }
-    let tokens = tokens_of_kind(client, "all").await.map_err(with_hint)?;
+    let tokens = client.list_token_details("all").await.map_err(with_hint)?;
     output::print(&args.format, &tokens, |tokens| tokens_table(tokens, SystemClock.now()))
-}
-
-/// An older server refuses the query, and lists only named tokens without it.
-async fn tokens_of_kind(client: &Client, kind: &str) -> Result<Vec<TokenDetails>, ClientError> {
-    match client.list_token_details(kind).await {
-        Err(error) if error.status() == Some(INVALID) => {
-            if kind == "all" {
-                report_error("this server lists service tokens only with `token list --given`");
-            }
-            Ok(client.list_tokens().await?.into_iter().map(TokenDetails::from).collect())
-        }
-        listed => listed,
-    }
 }
 
 pub(crate) fn service_tokens_table(tokens: &[GivenTokenInfo]) -> String {
@@ -426,9 +411,14 @@ fn joined(names: &[String]) -> String {
 }
 
 async fn issue(client: &Client, args: &CreateToken) -> anyhow::Result<()> {
-    let mut request = IssueTokenBody::new(&args.name, &args.role, &args.policy);
-    request.expires_in_secs = args.expires_in;
-    request.allowed_ips = (!args.allow_ip.is_empty()).then(|| args.allow_ip.clone());
+    let request = IssueTokenRequest {
+        name: args.name.clone(),
+        role: None,
+        roles: args.role.clone(),
+        policies: args.policy.clone(),
+        expires_in_secs: args.expires_in,
+        allowed_ips: (!args.allow_ip.is_empty()).then(|| args.allow_ip.clone()),
+    };
     let in_project = match &args.scope.project {
         Some(project) => Some((project, args.levels.single()?)),
         None => args.levels.expect_none().map(|()| None)?,
@@ -446,16 +436,14 @@ async fn issue(client: &Client, args: &CreateToken) -> anyhow::Result<()> {
             };
             client.issue_project_token(project, &request).await
         }
-        None => client.create_token(&request).await,
+        None => client.issue_token(&request).await,
     };
     if let (Some(path), Err(ClientError::Refused { .. } | ClientError::Unreachable(_))) = (&args.out, &issued)
     {
         // No token was issued. Remove the empty file so that a retry can create it.
         fs::remove_file(path).with_context(|| path.display().to_string())?;
     }
-    let issued =
-        if args.scope.project.is_some() { explain(client, issued).await } else { issued.map_err(with_hint) };
-    output_token(&issued?, file, &args.format)
+    output_token(&issued.map_err(with_upgrade_hint)?, file, &args.format)
 }
 
 /// Creates a private file for a credential, and fails if it exists.
@@ -533,11 +521,7 @@ mod tests {
 
     #[test]
     fn last_admin_ignores_inactive_tokens() {
-        let role = |name: &str, is_admin| {
-            let mut role = RoleDetails::default();
-            (role.name, role.is_admin) = (name.to_owned(), is_admin);
-            role
-        };
+        let role = |name: &str, is_admin| RoleInfo { name: name.to_owned(), is_admin, ..RoleInfo::default() };
         let roles = [role("admin", true), role("operators", true), role("shop", false)];
         let mut tokens = [
             token("first", "admin"),

@@ -5,7 +5,7 @@ pub mod verify;
 
 use anyhow::bail;
 use clap::Args;
-use hyperion_vault_api::kms::{BranchKeyStatus, KmsStatus, RecoveryCoverage, RewrapDetails};
+use hyperion_vault_api::kms::{BranchKeyStatus, KmsStatus, RecoveryCoverage, RewrapStatus};
 
 use crate::failure::with_hint;
 use crate::output::{self, Format, printable};
@@ -80,18 +80,17 @@ pub fn rewrap(RewrapArgs { format, remote }: &RewrapArgs) -> anyhow::Result<()> 
 pub fn rewrap_status(RewrapStatusArgs { format, remote }: &RewrapStatusArgs) -> anyhow::Result<()> {
     let client = remote.client()?;
     block_on(async {
-        output::print(format, &client.rewrap_details().await.map_err(with_hint)?, describe_rewrap)?;
+        output::print(format, &client.rewrap_status().await.map_err(with_hint)?, describe_rewrap)?;
         list::report(&client, format, Topic::Keys).await;
         Ok(())
     })
 }
 
-fn describe_rewrap(details: &RewrapDetails) -> String {
-    let status = &details.status;
+fn describe_rewrap(status: &RewrapStatus) -> String {
     let state = if status.busy { "a rewrap is running" } else { "no rewrap is running" };
     let count = format!("{} of {} versions need rewrapping", status.pending_versions, status.total_versions);
     let unknown = "the pending work is unknown, because the master key's rotations cannot be listed";
-    match &details.pending_unknown {
+    match &status.pending_unknown {
         None => format!("{state}; {count}"),
         Some(cause) if status.pending_versions == 0 => format!("{state}; {unknown}: {}", printable(cause)),
         Some(cause) => format!("{state}; {count} by the last count, but {unknown}: {}", printable(cause)),

@@ -48,7 +48,7 @@ pub fn run(args: &LockoutArgs) -> anyhow::Result<()> {
     block_on(async {
         match &args.command {
             LockoutCommand::List(ListArgs { format }) => {
-                let lockouts = client.list_lockout_details().await.map_err(with_hint)?;
+                let lockouts = client.list_lockouts().await.map_err(with_hint)?;
                 output::print(format, &lockouts, |lockouts| {
                     let rows = lockouts.iter().map(|one| {
                         let blocks = one.user.as_deref().or(one.scope.as_deref()).unwrap_or("address");

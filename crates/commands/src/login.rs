@@ -239,6 +239,6 @@ fn read_token(remote: &Remote) -> anyhow::Result<SecretText> {
     let token = value_input::read("Token", None, InputMode::Text, false, EMPTY_INPUT_HINT)?;
     let client = remote.client_with(Some(&token))?;
     // Any valid token may list secrets.
-    block_on(async { client.list_secrets("\u{7f}").await.map(drop).map_err(with_hint) })?;
+    block_on(async { client.list_secrets("\u{7f}", "").await.map(drop).map_err(with_hint) })?;
     Ok(token)
 }

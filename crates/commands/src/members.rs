@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use hyperion_vault_api::client::Client;
-use hyperion_vault_api::cluster::{ClusterHealth, MemberAnswer};
+use hyperion_vault_api::cluster::{ClusterInfo, MemberAnswer};
 use hyperion_vault_core::shell::ShellCommand;
 
 use crate::confirm::confirm;
@@ -12,7 +12,6 @@ use crate::failure::with_hint;
 use crate::output::{self, Format, line, or_dash, table};
 use crate::remote::{Remote, block_on};
 use crate::status::list::{self, Topic};
-use crate::status::older_servers;
 
 /// Show the cluster members and the leader.
 #[derive(Args)]
@@ -94,7 +93,7 @@ pub struct StepDownArgs {
 
 pub fn status(args: &StatusArgs) -> anyhow::Result<()> {
     let client = args.remote.client()?;
-    let cluster = block_on(async { client.cluster_health().await.map_err(with_hint) })?;
+    let (cluster, _) = block_on(async { client.cluster().await.map_err(with_hint) })?;
     output::print(&args.format, &cluster, members_table)?;
     if args.format.json {
         return Ok(());
@@ -105,13 +104,12 @@ pub fn status(args: &StatusArgs) -> anyhow::Result<()> {
         }
         Err(error) => {
             list::report_failure(&error);
-            line(older_servers::warnings(&cluster).concat().trim_start())
+            Ok(())
         }
     }
 }
 
-fn members_table(health: &ClusterHealth) -> String {
-    let cluster = &health.report;
+fn members_table(cluster: &ClusterInfo) -> String {
     let rows = cluster.nodes.iter().map(|node| {
         let role = serde_json::to_value(node.role).ok().and_then(|role| role.as_str().map(str::to_owned));
         [
@@ -128,13 +126,9 @@ fn members_table(health: &ClusterHealth) -> String {
     let members =
         table(["ID", "ADDRESS", "ROLE", "VOTER", "LAG", "LAST CONTACT", "VERSION", "ROUND TRIP"], rows);
     let quorum = if cluster.quorum { "quorum available" } else { "NO QUORUM" };
-    let commits = match cluster.committing {
-        Some(true) => ", commits succeed",
-        Some(false) => ", COMMITS FAIL",
-        None => "",
-    };
+    let commits = if cluster.committing { "commits succeed" } else { "COMMITS FAIL" };
     format!(
-        "{members}\ncluster {}, term {}, {quorum}{commits}",
+        "{members}\ncluster {}, term {}, {quorum}, {commits}",
         or_dash(cluster.cluster_id.as_ref()),
         cluster.term
     )
@@ -161,7 +155,7 @@ pub fn add(args: &AddArgs, write_join_file: WriteJoinFile) -> anyhow::Result<()>
             )
         });
     }
-    let added = block_on(async { client.add_node(args.id, &args.node).await.map_err(with_hint) })?;
+    let added = block_on(async { client.add_node(args.id, &args.node, false).await.map_err(with_hint) })?;
     output::print(&args.format, &added, |added| {
         format!("added node {} as a learner; use `cluster promote` to make it a voter", added.id)
     })

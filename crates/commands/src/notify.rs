@@ -2,12 +2,12 @@
 
 use anyhow::bail;
 use clap::{Args, Subcommand};
-use hyperion_vault_api::client::{Client, ClientError};
-use hyperion_vault_api::notifications::{DestinationBody, DestinationDetails, DestinationInfo};
+use hyperion_vault_api::client::Client;
+use hyperion_vault_api::notifications::{DestinationInfo, DestinationRequest};
 use hyperion_vault_core::shell::ShellCommand;
 
 use crate::duration::{format_secs, parse_secs};
-use crate::failure::with_hint;
+use crate::failure::{with_hint, with_upgrade_hint};
 use crate::output::{self, Format, line, or_dash, printable, report_error, table};
 use crate::remote::{Remote, block_on};
 use crate::value_input::{self, InputMode};
@@ -108,7 +108,7 @@ pub fn run(args: &NotifyArgs) -> anyhow::Result<()> {
         match &args.command {
             NotifyCommand::Add(args) => add(&client, args).await,
             NotifyCommand::List(ListArgs { format }) => {
-                let destinations = client.list_destination_details().await.map_err(explained)?;
+                let destinations = client.list_destinations().await.map_err(with_upgrade_hint)?;
                 output::print(format, &destinations, |destinations| {
                     table(["NAME", "FORMAT", "RECEIVES", "ADDED BY", "STATE"], destinations.iter().map(row))
                 })
@@ -136,7 +136,7 @@ async fn add(client: &Client, args: &AddArgs) -> anyhow::Result<()> {
         );
     }
     let url = value_input::read("URL", None, InputMode::Text, false, "pipe in the destination's URL")?;
-    let mut request = DestinationBody::new(url);
+    let mut request = DestinationRequest::new(url);
     request.format = Some(args.format.clone());
     request.problems = args.problems.then_some(true);
     request.changes.clone_from(&args.changes);
@@ -146,7 +146,7 @@ async fn add(client: &Client, args: &AddArgs) -> anyhow::Result<()> {
     request.access.clone_from(&args.access);
     request.admin_logins = args.admin_logins;
     request.vault_url = link_address(client, args).await?;
-    let added = client.add_destination_with(name, &request).await.map_err(explained)?;
+    let added = client.add_destination(name, &request).await.map_err(with_upgrade_hint)?;
     let command = ShellCommand::new("notify test").operands([name]);
     report_error(&format!("added destination {name}; try it with `{command}`"));
     if let Some(bare) = args.changes.as_ref().filter(|path| !path.starts_with('/')) {
@@ -167,33 +167,22 @@ async fn link_address(client: &Client, args: &AddArgs) -> anyhow::Result<Option<
     if args.link_to.is_some() || args.access.as_deref().is_none_or(|access| access == "none") {
         return Ok(args.link_to.clone());
     }
-    let existing = client.list_destination_details().await.map_err(explained)?;
-    let has_address =
-        existing.iter().any(|it| it.destination.name == args.name && it.options.vault_url.is_some());
+    let existing = client.list_destinations().await.map_err(with_upgrade_hint)?;
+    let has_address = existing.iter().any(|it| it.name == args.name && it.vault_url.is_some());
     Ok((!has_address).then(|| client.last_address().to_owned()))
 }
 
-/// For a request that needs no existing destination.
-fn explained(error: ClientError) -> anyhow::Error {
-    match error.status() {
-        Some(404) => {
-            anyhow::anyhow!("the server is older than this client and has no notifications; upgrade it")
-        }
-        _ => with_hint(error),
-    }
-}
-
-fn row(DestinationDetails { destination, options, .. }: &DestinationDetails) -> [String; 5] {
+fn row(destination: &DestinationInfo) -> [String; 5] {
     let DestinationInfo { name, format, state, .. } = destination;
     let topics = [
         destination.problems.then(|| "problems".to_owned()),
         destination.changes.as_ref().map(|path| format!("changes in {path}")),
-        options
+        destination
             .access
             .as_ref()
             .filter(|access| *access != "none")
             .map(|access| format!("access in {access} projects")),
-        (options.admin_logins == Some(true)).then(|| "admin logins".to_owned()),
+        (destination.admin_logins == Some(true)).then(|| "admin logins".to_owned()),
     ];
     let receives = match destination.interval_secs {
         Some(secs) => format!("a call every {} while all is well", format_secs(secs)),

@@ -25,8 +25,7 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use clap::{Args, Subcommand};
-use hyperion_vault_api::client::Client;
-use hyperion_vault_api::history::DescribedSecret;
+use hyperion_vault_api::client::{Client, Deletion};
 use hyperion_vault_api::secrets::{Kind, SecretMetadata, VerifyRequest, VersionInfo};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::full_path::FullPath;
@@ -243,8 +242,7 @@ pub fn run(args: &SecretArgs) -> anyhow::Result<ExitCode> {
             SecretCommand::Get(args) => get::get(&client, args).await?,
             SecretCommand::List(args) => list(&client, args).await?,
             SecretCommand::Rotate(RotateArgs { name, format, precondition }) => {
-                let rotated =
-                    precondition.apply(&client).rotate_secret_without_value(name).await.map_err(with_hint)?;
+                let rotated = precondition.apply(&client).rotate_secret(name).await.map_err(with_hint)?;
                 print_change(&client, name, format, &format!("rotated {name} (version {})", rotated.version))
                     .await?;
             }
@@ -272,13 +270,9 @@ pub fn run(args: &SecretArgs) -> anyhow::Result<ExitCode> {
     })
 }
 
-async fn metadata(client: &Client, name: &str) -> anyhow::Result<Option<SecretMetadata>> {
-    Ok(find_secret(client, name).await?.map(|secret| secret.metadata))
-}
-
-async fn find_secret(client: &Client, name: &str) -> anyhow::Result<Option<DescribedSecret>> {
-    let listed = client.describe_secrets(name, "").await.map_err(with_hint)?;
-    Ok(listed.into_iter().find(|secret| secret.metadata.name == name))
+async fn find_secret(client: &Client, name: &str) -> anyhow::Result<Option<SecretMetadata>> {
+    let listed = client.list_secrets(name, "").await.map_err(with_hint)?;
+    Ok(listed.into_iter().find(|secret| secret.name == name))
 }
 
 /// Prints the result of an update. JSON output includes custom metadata if the token can read it.
@@ -292,7 +286,7 @@ async fn print_changed(
         return line(&message);
     }
     let details = find_secret(client, &changed.name).await.ok().flatten();
-    match details.filter(|details| details.metadata.version == changed.version) {
+    match details.filter(|details| details.version == changed.version) {
         Some(details) => output::print(format, &details, |_| String::new()),
         None => output::print(format, changed, |_| String::new()),
     }
@@ -317,7 +311,7 @@ async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
     if let Some(version) = version {
         let message = format!("version {version} of {name}");
         confirm(*yes, &format!("The value of {message} will be permanently destroyed."), name)?;
-        client.delete_version(name, *version).await.map_err(with_hint)?;
+        client.delete_secret(name, Deletion::Version(*version)).await.map_err(with_hint)?;
         return line(&format!("destroyed {message}"));
     }
     let is_folder = name.ends_with('/');
@@ -325,7 +319,7 @@ async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
         true => {
             precondition.reject_for_folder()?;
             client
-                .list_secrets(name)
+                .list_secrets(name, "")
                 .await
                 .map_err(with_hint)?
                 .into_iter()
@@ -342,10 +336,9 @@ async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
         true => format!("{message} will be permanently deleted, including all versions."),
         false => format!("{message} will be deleted. You can restore it with `secret undelete`."),
     };
-    // A script's token may have just enough uses for the change itself, whose response also has these warnings.
-    let is_undecided = *dry_run || !yes;
-    omissions::warn_of_dependents(&client, name, is_undecided).await;
-    if is_undecided {
+    // These inform a decision. The response to the change itself has the same warnings.
+    if *dry_run || !yes {
+        omissions::warn_of_dependents(&client, name).await;
         layer_warning::warn(&client, name).await;
     }
     if *dry_run {
@@ -360,13 +353,10 @@ async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
         deletions::separate_from_previous(&client, name, first).await;
     }
     for name in &names {
-        let deleted = match forever {
-            true => client.delete_secret(name).await,
-            false => client.delete_recoverably(name).await,
-        };
-        deleted.map_err(
-            |error| if is_folder { with_hint(error).context(name.clone()) } else { with_hint(error) },
-        )?;
+        let deletion = if *forever { Deletion::Permanent } else { Deletion::Recoverable };
+        client.delete_secret(name, deletion).await.map_err(|error| {
+            if is_folder { with_hint(error).context(name.clone()) } else { with_hint(error) }
+        })?;
         line(&format!("deleted {name}"))?;
     }
     Ok(())
@@ -397,7 +387,7 @@ async fn list(client: &Client, args: &ListArgs) -> anyhow::Result<()> {
     }
     let secrets = describe(client, &args.prefix, "").await?;
     match args.complete {
-        true => complete(secrets.iter().map(|secret| secret.metadata.name.as_str()).collect()),
+        true => complete(secrets.iter().map(|secret| secret.name.as_str()).collect()),
         false => output::print(&args.format, &secrets, |secrets| secrets_table(secrets)),
     }
 }
@@ -407,10 +397,10 @@ async fn prefixes(client: &Client, prefix: &str) -> anyhow::Result<Vec<String>> 
     if prefix == "/" { client.kv_mounts().await.map_err(with_hint) } else { Ok(vec![prefix.to_owned()]) }
 }
 
-async fn describe(client: &Client, prefix: &str, part: &str) -> anyhow::Result<Vec<DescribedSecret>> {
+async fn describe(client: &Client, prefix: &str, part: &str) -> anyhow::Result<Vec<SecretMetadata>> {
     let mut found = Vec::new();
     for prefix in prefixes(client, prefix).await? {
-        found.extend(client.describe_secrets(&prefix, part).await.map_err(with_hint)?);
+        found.extend(client.list_secrets(&prefix, part).await.map_err(with_hint)?);
     }
     Ok(found)
 }
@@ -424,10 +414,9 @@ fn up_to_next_folder<'a>(names: impl Iterator<Item = &'a str>, prefix: &str) -> 
     completions.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-fn secrets_table(secrets: &[DescribedSecret]) -> String {
-    let rows = secrets.iter().map(|described| {
-        let secret = &described.metadata;
-        let no_value = if described.is_readable() { "" } else { ", no value" };
+fn secrets_table(secrets: &[SecretMetadata]) -> String {
+    let rows = secrets.iter().map(|secret| {
+        let no_value = if secret.is_readable() { "" } else { ", no value" };
         [
             secret.name.clone(),
             kind_name(secret.kind).to_owned(),
@@ -440,7 +429,7 @@ fn secrets_table(secrets: &[DescribedSecret]) -> String {
     });
     let header = ["NAME", "KIND", "VERSION", "INTERVAL", "NEXT", "ROTATION", "DESCRIPTION"];
     let has_settings =
-        |secret: &DescribedSecret| secret.versions_max.is_some() || !secret.custom_metadata.is_empty();
+        |secret: &SecretMetadata| secret.versions_max.is_some() || !secret.custom_metadata.is_empty();
     if !secrets.iter().any(has_settings) {
         return table(header, rows);
     }

@@ -1,22 +1,19 @@
 //! `hyperion-vault status`: the readiness of each node, and the server's list of problems.
 
 pub(crate) mod list;
-pub(crate) mod older_servers;
 mod silence;
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use anyhow::anyhow;
 use clap::Args;
 use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::cluster::{ClusterInfo, NodeRole};
 use hyperion_vault_api::problems::ProblemsInfo;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Serialize, Serializer};
 
-use crate::failure::{exit_code, with_hint};
+use crate::failure::{exit_code, with_upgrade_hint};
 use crate::output::{self, Format, or_dash, printable, report_error, table};
-use crate::project::explain;
 use crate::remote::{Remote, block_on};
 
 /// Show each node's readiness, and what needs attention.
@@ -54,7 +51,7 @@ struct NodeState {
     /// The leader according to this node. Absent if the request failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     leader: Option<Option<u64>>,
-    /// Absent if the token is not an admin's, or the node is older than 0.7.0.
+    /// Absent if the token is not an admin's.
     #[serde(flatten)]
     build: Option<Build>,
     /// Printed as text only if the node returned no list, which includes them.
@@ -68,17 +65,8 @@ struct NodeState {
     not_checked: Option<NotChecked>,
 }
 
-/// The response to `GET /v1/admin/cluster`. The released [`ClusterInfo`] cannot gain fields.
-#[derive(Deserialize)]
-struct ClusterAnswer {
-    #[serde(flatten)]
-    info: ClusterInfo,
-    #[serde(flatten)]
-    build: Option<Build>,
-}
-
 /// The fields of `GET /v1/admin/cluster` that identify the responding node's binary.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize)]
 struct Build {
     version: String,
     commit: Option<String>,
@@ -125,7 +113,7 @@ pub fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
 }
 
 async fn show_project(client: &Client, project: &str, args: &StatusArgs) -> anyhow::Result<ExitCode> {
-    let problems = explain(client, client.project_problems(project).await).await?;
+    let problems = client.project_problems(project).await.map_err(with_upgrade_hint)?;
     output::print(&args.format, &problems, |problems| match problems.is_empty() && !args.check {
         true => printable(&format!("{project} has no problems")),
         false => Vec::from_iter(problems.iter().map(list::paragraph)).join("\n\n"),
@@ -137,23 +125,20 @@ impl NodeState {
     /// Sends the requests concurrently, so that a hung node costs only one timeout.
     async fn ask(address: String, client: &Client, args: &StatusArgs) -> NodeState {
         // Each run of a monitoring job would otherwise add a refusal to the audit log.
-        let cluster = async {
-            if args.check { None } else { client.cluster_with_warnings_as::<ClusterAnswer>().await.ok() }
-        };
+        let cluster = async { if args.check { None } else { client.cluster().await.ok() } };
         let (ready, cluster, list) = tokio::join!(client.ready(), cluster, client.problems());
         let (list, not_checked) = match list {
             Ok(list) => (Some(list), None),
-            Err(error) if older_servers::has_no_list(&error) => (None, Some(anyhow!(older_servers::NO_LIST))),
-            Err(error) => (None, Some(with_hint(error))),
+            Err(error) => (None, Some(with_upgrade_hint(error))),
         };
-        let (cluster, warnings) = cluster.unzip();
+        let (cluster, notes) = cluster.unzip();
         NodeState {
             address,
             ready: ready.is_ok(),
             state: state(ready),
-            leader: cluster.as_ref().map(|cluster| find_leader(&cluster.info)),
-            build: cluster.and_then(|cluster| cluster.build),
-            warnings: warnings.unwrap_or_default(),
+            leader: cluster.as_ref().map(find_leader),
+            build: cluster.map(|ClusterInfo { version, commit, .. }| Build { version, commit }),
+            warnings: notes.map(|notes| notes.warnings).unwrap_or_default(),
             list,
             not_checked: not_checked.map(NotChecked),
         }

@@ -191,8 +191,7 @@ mod tests {
 
     #[test]
     fn rate_limit_does_not_end_renewals() {
-        let ends =
-            |status| is_refusal(&ClientError::Refused { status, message: String::new(), request_id: None });
+        let ends = |status| is_refusal(&ClientError::refused(status, String::new()));
         assert_eq!([403, 429, 503].map(ends), [true, false, false]);
     }
 }

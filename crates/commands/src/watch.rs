@@ -6,11 +6,10 @@ use std::time::Duration;
 use anyhow::Context;
 use clap::Args;
 use hyperion_vault_api::client::ClientError;
-use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_api::watch::WatchEvent;
 use tokio::time::sleep;
 
-use crate::failure::with_hint;
+use crate::failure::{with_hint, with_upgrade_hint};
 use crate::http_status::TOO_MANY_REQUESTS;
 use crate::output::{Format, is_pipe_open, printable, report_error};
 use crate::remote::{MountRemote, block_on};
@@ -48,7 +47,7 @@ pub fn run(args: &WatchArgs) -> anyhow::Result<()> {
     renew_until_exit(&args.remote.connection)?;
     let prefixes: Vec<_> = args.prefixes.iter().map(String::as_str).collect();
     block_on(async {
-        let mut watch = client.watch(&prefixes, args.after.as_deref()).await.map_err(open_error)?;
+        let mut watch = client.watch(&prefixes, args.after.as_deref()).await.map_err(with_upgrade_hint)?;
         report_error(&format!("watching after cursor {}", printable(watch.cursor())));
         loop {
             match watch.next().await {
@@ -68,12 +67,6 @@ pub fn run(args: &WatchArgs) -> anyhow::Result<()> {
 pub(crate) fn is_temporary(error: &ClientError) -> bool {
     error.status() == Some(TOO_MANY_REQUESTS)
         || !matches!(error, ClientError::Unreadable | ClientError::Refused { status: ..500, .. })
-}
-
-fn open_error(error: ClientError) -> anyhow::Error {
-    let is_unknown = error.has_code(ErrorCode::UnsupportedPath);
-    let error = with_hint(error);
-    if is_unknown { error.context("the server does not support watching; upgrade it") } else { error }
 }
 
 /// Returns `false` once standard output is closed.

@@ -48,9 +48,7 @@ async fn list_both<T>(
     list: impl AsyncFn(&Client) -> Result<Vec<T>, ClientError>,
 ) -> Step<(Vec<T>, Vec<T>)> {
     let originals = run.source.list_native(path, &list).await?;
-    match list(&run.destination.client).await {
-        // An older destination lacks the route.
-        Err(error) if error.status() == Some(404) && originals.is_empty() => Ok((originals, Vec::new())),
-        copies => Ok((originals, copies.map_err(|error| crate::destination::stop(error, path))?)),
-    }
+    let copies =
+        list(&run.destination.client).await.map_err(|error| crate::destination::stop(error, path))?;
+    Ok((originals, copies))
 }

@@ -2,6 +2,7 @@
 
 use futures::future::join_all;
 use hyperion_vault_api::client::Client;
+use hyperion_vault_core::state::FEATURE_FLOOR;
 use serde::de::IgnoredAny;
 
 use crate::destination::Destination;
@@ -17,10 +18,12 @@ pub(crate) async fn check_nodes(
     nodes: &[Client],
     allows_tokenless_reads: bool,
 ) -> Result<(), MigrationError> {
-    for response in join_all(nodes.iter().map(Client::cluster_with_tokenless_reads)).await {
-        match response.map_err(MigrationError::Destination)? {
-            (_, None) => return Err(MigrationError::DestinationOutdated),
-            (_, Some(true)) if !allows_tokenless_reads => return Err(MigrationError::TokenlessReads),
+    for response in join_all(nodes.iter().map(Client::cluster)).await {
+        let (cluster, notes) = response.map_err(MigrationError::Destination)?;
+        match notes.tokenless_reads {
+            _ if cluster.feature_level < FEATURE_FLOOR => return Err(MigrationError::DestinationOutdated),
+            None => return Err(MigrationError::DestinationOutdated),
+            Some(true) if !allows_tokenless_reads => return Err(MigrationError::TokenlessReads),
             _ => {}
         }
     }

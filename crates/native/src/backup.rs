@@ -7,7 +7,7 @@ use axum::response::Response;
 use futures::stream;
 use hyperion_vault_api::backup::{
     AffectedKind, BACKUP_MEDIA_TYPE, BackupInfo, Difference, KMS_KEY_IDS_HEADER, KmsKeyNeed, Names,
-    RestoreEffects, RestorePlan, RestorePreview, RestoredRotations, ScheduledBackupInfo, ScheduledBackups,
+    RestorePlan, RestoredRotations, ScheduledBackupInfo, ScheduledBackups,
 };
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
@@ -77,7 +77,7 @@ pub(crate) async fn restore(backups: &Backups, call: &mut Call) -> HandlerResult
         call.audit.detail("dry run");
         call.audit.set_effect(hyperion_vault_audit::AccessEffect::Undisclosed);
         let preview = backups.plan(&caller, file, &request).await?;
-        return Ok(respond::json(StatusCode::OK, &restore_effects(preview)));
+        return Ok(respond::json(StatusCode::OK, &restore_plan(preview)));
     }
     let required_keys = backups.restore(&caller, file, &request, &mut call.audit).await?;
     Ok(restore_response(required_keys))
@@ -133,7 +133,7 @@ fn restore_response(required_keys: Vec<backup::RequiredKmsKey>) -> Response {
     response
 }
 
-fn restore_effects(preview: Preview) -> RestoreEffects {
+fn restore_plan(preview: Preview) -> RestorePlan {
     let Preview { changes, rotations, is_own, pauses_engines } = preview;
     let mut warnings = Vec::new();
     if rotations.with_target > 0 && is_own {
@@ -150,10 +150,28 @@ fn restore_effects(preview: Preview) -> RestoreEffects {
     let [policies, settings] =
         [Kind::Policies, Kind::Settings].map(|kind| combined(&changes, |other| *other == kind));
     let kinds = changes.kinds.iter().map(affected_kind).collect();
-    let mut effects =
-        RestoreEffects::from(RestorePreview { plan: restore_plan(changes), rotations: Some(rotations) });
-    (effects.policies, effects.settings, effects.kinds) = (Some(policies), Some(settings), kinds);
-    effects
+    let secrets = combined(&changes, |kind| matches!(kind, Kind::Secrets | Kind::EngineRows(_)));
+    let [roles, tokens] = [Kind::Roles, Kind::Tokens].map(|kind| combined(&changes, |other| *other == kind));
+    let header = changes.header;
+    RestorePlan {
+        backup: BackupInfo {
+            cluster_id: hex::encode(header.cluster_id),
+            log_index: header.log_index,
+            time: rfc3339(header.time),
+            secrets: header.counts.secrets,
+            versions: header.counts.versions,
+            roles: header.counts.roles,
+            tokens: header.counts.tokens,
+        },
+        kms_keys: changes.kms_keys.into_iter().map(required_key).collect(),
+        secrets,
+        roles,
+        tokens,
+        rotations,
+        policies,
+        settings,
+        kinds,
+    }
 }
 
 fn affected_kind((kind, changes): (&Kind, &backup::Difference)) -> AffectedKind {
@@ -169,27 +187,6 @@ fn combined(plan: &Plan, is_included: impl Fn(&Kind) -> bool) -> Difference {
         .filter(|(kind, _)| is_included(kind))
         .for_each(|(_, changes)| all.extend(changes.clone()));
     difference(all)
-}
-
-fn restore_plan(plan: Plan) -> RestorePlan {
-    let secrets = combined(&plan, |kind| matches!(kind, Kind::Secrets | Kind::EngineRows(_)));
-    let [roles, tokens] = [Kind::Roles, Kind::Tokens].map(|kind| combined(&plan, |other| *other == kind));
-    let header = plan.header;
-    RestorePlan {
-        backup: BackupInfo {
-            cluster_id: hex::encode(header.cluster_id),
-            log_index: header.log_index,
-            time: rfc3339(header.time),
-            secrets: header.counts.secrets,
-            versions: header.counts.versions,
-            roles: header.counts.roles,
-            tokens: header.counts.tokens,
-        },
-        kms_keys: plan.kms_keys.into_iter().map(required_key).collect(),
-        secrets,
-        roles,
-        tokens,
-    }
 }
 
 fn required_key(required_key: backup::RequiredKmsKey) -> KmsKeyNeed {

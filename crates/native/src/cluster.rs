@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use axum::http::{HeaderValue, StatusCode};
 use hyperion_vault_api::cluster::{
-    AddNodeRequest, ClusterHealth, ClusterReport, ImpairedNode, MemberAnswer, NodeReport, NodeRole,
-    StepDownAnswer, TOKENLESS_READS_HEADER, TimeRewind, WARNING_HEADER,
+    AddNodeRequest, ClusterInfo, ImpairedNode, MemberAnswer, NodeInfo, NodeRole, StepDownAnswer,
+    TOKENLESS_READS_HEADER, TimeRewind, WARNING_HEADER,
 };
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::access::tokenless_reads::{self, ReadAuth};
@@ -16,25 +16,12 @@ use hyperion_vault_app_operations::cluster::{Cluster, ClusterOverview, NewNode, 
 use hyperion_vault_app_operations::cluster_time::{ClusterTime, TimeReport};
 use hyperion_vault_pipeline::query::{parse_flag, parse_number};
 use hyperion_vault_pipeline::{Call, respond};
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use crate::HandlerResult;
 
 /// Proxies limit the size of headers. The Health page lists all issuers.
 const ISSUER_WARNINGS_MAX: usize = 5;
 const TIME_AHEAD_WARNING: &str = "cluster time is ahead of the clocks, so nothing expires; see `hyperion-vault cluster rewind-time --dry-run`";
-
-/// `GET /v1/admin/cluster`: the cluster, and the responding node's build.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct ClusterStatus {
-    #[serde(flatten)]
-    health: ClusterHealth,
-    /// The responding node's version. Releases before 0.7.0 omit it.
-    version: String,
-    /// The commit from which it was built. `null` unless it is an optimized build of an unmodified Git checkout.
-    commit: Option<String>,
-}
 
 pub(crate) async fn read(
     cluster: &Cluster,
@@ -45,11 +32,7 @@ pub(crate) async fn read(
     let overview = cluster.overview(call.admin()?)?;
     let is_time_ahead = overview.time_ahead_ms > 0;
     let ignores_policies = overview.has_policies && call.reads_without_token();
-    let status = ClusterStatus {
-        health: info(overview),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        commit: commit.map(str::to_owned),
-    };
+    let status = info(overview, *commit);
     let mut response = respond::json(StatusCode::OK, &status);
     let is_tokenless = if call.read_auth() == ReadAuth::Token { "false" } else { "true" };
     response.headers_mut().insert(TOKENLESS_READS_HEADER, HeaderValue::from_static(is_tokenless));
@@ -143,24 +126,25 @@ fn parse_parameter(call: &mut Call) -> Result<NodeId, AppError> {
     NodeId::new(id.ok_or_else(|| AppError::Invalid("the node ID in the path must be a number".to_owned()))?)
 }
 
-fn info(overview: ClusterOverview) -> ClusterHealth {
+fn info(overview: ClusterOverview, commit: Option<&str>) -> ClusterInfo {
     let status = overview.status;
     let without_kms = status.members.iter().filter(|member| member.lacks_kms());
     let nodes_without_kms = without_kms.map(|member| member.node_id).collect();
     let impaired_nodes = status.members.iter().filter_map(impaired_node).collect();
-    let mut health = ClusterHealth::from(ClusterReport {
+    ClusterInfo {
         cluster_id: status.lineage_id.map(|lineage| lineage.to_string()),
         leader: status.leader,
         term: status.term,
         feature_level: overview.feature_level,
         quorum: status.quorum,
-        committing: Some(status.committing),
+        committing: status.committing,
         nodes: status.members.into_iter().map(node_info).collect(),
-    });
-    health.nodes_without_kms = nodes_without_kms;
-    health.impaired_nodes = impaired_nodes;
-    health.time_ahead_ms = overview.time_ahead_ms;
-    health
+        nodes_without_kms,
+        time_ahead_ms: overview.time_ahead_ms,
+        impaired_nodes,
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        commit: commit.map(str::to_owned),
+    }
 }
 
 fn impaired_node(member: &MemberStatus) -> Option<ImpairedNode> {
@@ -172,8 +156,8 @@ fn impaired_node(member: &MemberStatus) -> Option<ImpairedNode> {
     Some(node)
 }
 
-fn node_info(member: MemberStatus) -> NodeReport {
-    NodeReport {
+fn node_info(member: MemberStatus) -> NodeInfo {
+    NodeInfo {
         id: member.node_id,
         address: member.address,
         role: member.role.filter(|_| member.reachable).map_or(NodeRole::Unreachable, node_role),

@@ -41,13 +41,13 @@ const AUDIT_FILTERS: &[Query] = &[
 endpoints! {
     CreateSecret POST "/v1/secrets" 201 Applied Token SecretCreate secrets::create(secrets, secret_mounts):
         Spec::new("Create a secret", Token)
-            .in_mount().idempotency_key().request::<CreateSecretBody>().response::<WrittenSecret>()
+            .in_mount().idempotency_key().request::<CreateSecretRequest>().response::<WrittenSecret>()
             .query(&[
                 ("source", Text, "The secret that the value was copied from, for the audit log. Requires read on it"),
             ]);
 
     ListSecrets GET "/v1/secrets" 200 Configurable Token SecretList secrets::list(secrets, secret_mounts):
-        Spec::new("List secrets without their values", Token).in_mount().list_response::<MetadataAnswer>()
+        Spec::new("List secrets without their values", Token).in_mount().list_response::<SecretMetadata>()
             .query(&[
                 ("prefix", Text, "Filter by name prefix"),
                 ("contains", Text, "Filter by a case-insensitive substring of the name"),
@@ -56,7 +56,7 @@ endpoints! {
             ]);
 
     ReadSecret GET "/v1/secrets/{name}" 200 Configurable Address SecretRead secrets::read(secrets, projects):
-        Spec::new("Read a secret", Readers).secret_name().in_mount().response::<SecretValue>()
+        Spec::new("Read a secret", Readers).secret_name().in_mount().response::<SecretMaterial>()
             .query(&[
                 ("version", Number(1, i64::MAX), "Version to read. Past versions require a token with read access"),
                 ("field", Text, "Return only the value of this map key"),
@@ -65,8 +65,8 @@ endpoints! {
 
     UpdateSecret PUT "/v1/secrets/{name}" 200 Applied Token SecretUpdate secrets::update(secrets, secret_mounts):
         Spec::new("Update a secret", Token)
-            .secret_name().in_mount().if_match().idempotency_key().request::<ChangeSecretBody>()
-            .response::<MetadataAnswer>()
+            .secret_name().in_mount().if_match().idempotency_key().request::<UpdateSecretRequest>()
+            .response::<SecretMetadata>()
             .query(&[
                 ("apply", Flag, "Set to false if the rotation target already has the password"),
                 ("source", Text, "A secret that keys were copied from, for the audit log (repeatable). Requires read on it"),
@@ -75,7 +75,7 @@ endpoints! {
     PatchSecret PATCH "/v1/secrets/{name}" 200 Applied Token SecretPatch secrets::patch(secrets, secret_mounts):
         Spec::new("Update keys of a map with a JSON merge patch (RFC 7396)", Token)
             .secret_name().in_mount().if_match().idempotency_key().request_as(MERGE_PATCH_MEDIA_TYPE, Object)
-            .response::<MetadataAnswer>();
+            .response::<SecretMetadata>();
 
     DeleteSecret DELETE "/v1/secrets/{name}" 204 Applied Token SecretDelete deletion::delete(secrets):
         Spec::new("Delete a secret or one of its versions", Token)
@@ -91,8 +91,8 @@ endpoints! {
 
     RollBackSecret POST "/v1/secrets/{name}/rollback" 200 Applied Token SecretRollBack secrets::roll_back(secrets):
         Spec::new("Roll back by copying an earlier value to a new version", Token)
-            .secret_name().in_mount().if_match().idempotency_key().request::<RollbackBody>()
-            .response::<MetadataAnswer>();
+            .secret_name().in_mount().if_match().idempotency_key().request::<RollbackRequest>()
+            .response::<SecretMetadata>();
 
     VerifySecret POST "/v1/secrets/{name}/verify" 200 Configurable Guess SecretVerify secrets::verify(secrets):
         Spec::new("Verify a value against a secret", Readers)
@@ -100,7 +100,7 @@ endpoints! {
 
     BatchReadSecrets POST "/v1/batch/secrets" 200 Configurable Address SecretBatchRead secrets::batch_read(secrets):
         Spec::new("Read several secrets", Readers)
-            .in_mount().request::<BatchReadRequest>().list_response::<SecretValue>().read_only();
+            .in_mount().request::<BatchReadRequest>().list_response::<SecretMaterial>().read_only();
 
     ListVersions GET "/v1/versions/{name}" 200 Configurable Token SecretVersions secrets::versions(secrets):
         Spec::new("List the versions of a secret", Token)
@@ -112,7 +112,7 @@ endpoints! {
 
     UndeleteSecret POST "/v1/secrets/{name}/undelete" 200 Applied Token SecretUndelete deletion::undelete(secrets):
         Spec::new("Undelete a secret or one of its versions", Token)
-            .secret_name().in_mount().idempotency_key().request::<UndeleteRequest>().response::<MetadataAnswer>()
+            .secret_name().in_mount().idempotency_key().request::<UndeleteRequest>().response::<SecretMetadata>()
             .query(&[("version", Number(1, i64::MAX), "Undelete only this version")]);
 
     ListDeleted GET "/v1/deleted" 200 Configurable Token SecretListDeleted deletion::list(secrets, secret_mounts):
@@ -126,16 +126,16 @@ endpoints! {
     MoveSecret POST "/v1/secrets/{name}/move" 200 Applied Token SecretMove move_copy::relocate(secrets, secret_mounts):
         Spec::new("Move a secret with its history", Token)
             .secret_name().in_mount().if_match().idempotency_key().request::<RelocateRequest>()
-            .response::<MetadataAnswer>();
+            .response::<SecretMetadata>();
 
     CopySecret POST "/v1/secrets/{name}/copy" 200 Applied Token SecretCopy move_copy::copy(secrets, secret_mounts):
         Spec::new("Copy a secret, with its history if asked", Token)
             .secret_name().in_mount().if_match().idempotency_key().request::<CopyRequest>()
-            .response::<MetadataAnswer>();
+            .response::<SecretMetadata>();
 
     ImportSecret POST "/v1/secrets/{name}/import" 200 Applied Token SecretImport import::import(secrets):
         Spec::new("Create or replace a secret with a history from another system", Token)
-            .secret_name().in_mount().request::<ImportRequest>().response::<MetadataAnswer>();
+            .secret_name().in_mount().request::<ImportRequest>().response::<SecretMetadata>();
 
     Watch GET "/v1/watch" 200 Configurable Address SecretWatch watch::watch(watches, secret_mounts):
         Spec::new("Stream changes to secrets. Each line is a WatchEvent or a WatchProgress", Readers)
@@ -161,7 +161,7 @@ endpoints! {
             .request::<RedeemLoginRequest>().response::<RedeemedLogin>().errors(&[404]);
 
     ListShares GET "/v1/shares" 200 Configurable Token ShareList shares::list(shares):
-        Spec::new("List the caller's unopened shares, or all for an admin", Token).list_response::<ListedShare>();
+        Spec::new("List the caller's unopened shares, or all for an admin", Token).list_response::<ShareInfo>();
 
     RevokeShare DELETE "/v1/shares/{name}" 204 Applied Token ShareRevoke shares::revoke(shares):
         Spec::new("Delete an unopened share", Token).parameter("id", Text);
@@ -170,22 +170,22 @@ endpoints! {
         Spec::new("Change the caller's own password", Token).request::<ChangePasswordRequest>();
 
     CreateRole POST "/v1/roles" 201 Applied Token RoleCreate roles::create(roles, projects):
-        Spec::new("Create a role", Token).request::<CreateRoleBody>().response::<RoleDetails>();
+        Spec::new("Create a role", Token).request::<CreateRoleRequest>().response::<RoleInfo>();
 
     ListRoles GET "/v1/roles" 200 Configurable Token RoleList roles::list(roles):
-        Spec::new("List roles", Token).list_response::<RoleDetails>();
+        Spec::new("List roles", Token).list_response::<RoleInfo>();
 
     ReadRole GET "/v1/roles/{name}" 200 Configurable Token RoleRead roles::read(roles):
-        Spec::new("Read a role", Token).response::<RoleDetails>();
+        Spec::new("Read a role", Token).response::<RoleInfo>();
 
     DeleteRole DELETE "/v1/roles/{name}" 204 Applied Token RoleDelete roles::delete(roles):
         Spec::new("Delete a role", Token);
 
     SetPermissions PUT "/v1/roles/{name}/permissions" 200 Applied Token RoleSetPermissions roles::set_permissions(roles):
-        Spec::new("Replace a role's permissions", Token).request::<SetPermissionsBody>().response::<RoleDetails>();
+        Spec::new("Replace a role's permissions", Token).request::<SetPermissionsRequest>().response::<RoleInfo>();
 
     IssueToken POST "/v1/tokens" 201 Applied Token TokenIssue tokens::issue(tokens):
-        Spec::new("Issue a token", Token).request::<IssueTokenBody>().response::<IssuedToken>();
+        Spec::new("Issue a token", Token).request::<IssueTokenRequest>().response::<IssuedToken>();
 
     ListTokens GET "/v1/tokens" 200 Configurable Token TokenList tokens::list(tokens):
         Spec::new("List tokens", Token).list_response::<TokenInfo>().mentions(&[Shape::of::<GivenTokenInfo>()])
@@ -217,10 +217,9 @@ endpoints! {
 
     Restore POST "/v1/restore" 204 Applied Token BackupRestore backup::restore(backups):
         Spec::new("Restore a backup, or preview the changes with dry_run=true", Token)
-            .about_mount().request_as(BACKUP_MEDIA_TYPE, Text).optional_request().dry_run_response::<RestoreEffects>()
-            .mentions(&[Shape::of::<RestorePlan>(), Shape::of::<RestorePreview>()])
+            .about_mount().request_as(BACKUP_MEDIA_TYPE, Text).optional_request().dry_run_response::<RestorePlan>()
             .query(&[
-                ("dry_run", Flag, "Return RestoreEffects without making changes"),
+                ("dry_run", Flag, "Return RestorePlan without making changes"),
                 ("scheduled", Text, "Restore this backup from the node's destinations, without a request body"),
                 ("prefix", Text, "Restore only this folder, and without a final slash also the secret of that name"),
                 ("secret", Text, "Restore only the secret with exactly this name"),
@@ -271,7 +270,7 @@ endpoints! {
 
     ReviewAccess GET "/v1/admin/access" 200 Latest Token AccessReview access::review(access_review):
         Spec::new("Explain a subject's access to a path, or list everyone with access", Token)
-            .about_mount().response::<AccessAnswer>()
+            .about_mount().response::<AccessReport>()
             .query(&[
                 ("name", Text, "A secret's name, or a full path"),
                 ("action", Text, "The operation, such as update. Defaults to read"),
@@ -279,7 +278,7 @@ endpoints! {
             ]);
 
     ListHolders GET "/v1/admin/access/holders" 200 Latest Token AccessReview access::holders(access_review):
-        Spec::new("List the holders of a role or policy", Token).response::<SubjectListing>().errors(&[404])
+        Spec::new("List the holders of a role or policy", Token).response::<SubjectList>().errors(&[404])
             .query(&[
                 ("role", Text, "The role's name"),
                 ("policy", Text, "The policy's name, in place of a role"),
@@ -303,10 +302,10 @@ endpoints! {
             ]);
 
     ListGroups GET "/v1/admin/groups" 200 Configurable Token IdentityList access::groups(access_review):
-        Spec::new("List identity groups and the group mappings of auth methods", Token).response::<SubjectListing>();
+        Spec::new("List identity groups and the group mappings of auth methods", Token).response::<SubjectList>();
 
     ListPeople GET "/v1/admin/people" 200 Configurable Token PersonList people::list(access_review):
-        Spec::new("List users and people who have used single sign-on", Token).response::<SubjectListing>();
+        Spec::new("List users and people who have used single sign-on", Token).response::<SubjectList>();
 
     DisablePerson POST "/v1/admin/people/disable" 204 Applied Token PersonDisable people::disable(people):
         Spec::new("Refuse a person's logins and tokens", Token).request::<PersonRequest>().errors(&[404]);
@@ -346,7 +345,7 @@ endpoints! {
             .request::<ProjectInvitationRequest>().response::<IssuedInvitation>();
 
     ReadProjectAccess GET "/v1/admin/projects/{name}/access" 200 Latest Token AccessReview owners::access(owners):
-        Spec::new("List a project's people, groups, CI logins and tokens", Token).response::<ProjectAccessListing>();
+        Spec::new("List a project's people, groups, CI logins and tokens", Token).response::<ProjectAccess>();
 
     SetProjectAccess POST "/v1/admin/projects/{name}/access" 204 Applied Token IdentityWrite owners::set_access(owners):
         Spec::new("Give or take access to environments", Token).request::<SetAccessRequest>();
@@ -456,11 +455,11 @@ endpoints! {
             .parameter("provider", Text).request::<SetupRequest>().response::<SetupReport>();
 
     ListDestinations GET "/v1/admin/notifications" 200 Configurable Token DestinationList notifications::list(notifications, problems):
-        Spec::new("List the destinations of notifications", Token).list_response::<DestinationDetails>();
+        Spec::new("List the destinations of notifications", Token).list_response::<DestinationInfo>();
 
     AddDestination PUT "/v1/admin/notifications/{name}" 200 Applied Token DestinationAdd notifications::add(notifications):
         Spec::new("Add or replace a destination of notifications", Token)
-            .request::<DestinationBody>().response::<AddedDestination>();
+            .request::<DestinationRequest>().response::<AddedDestination>();
 
     TestDestination POST "/v1/admin/notifications/{name}/test" 200 Applied Token DestinationTest notifications::test(notifications):
         Spec::new("Send a test, which also acknowledges a gap", Token).response::<DestinationTest>();
@@ -521,13 +520,13 @@ endpoints! {
             .request::<UndeleteEnvironmentRequest>().response::<ProjectChange>();
 
     ListLockouts GET "/v1/admin/lockouts" 200 Applied Token LockoutList lockouts::list(lockouts):
-        Spec::new("List the addresses locked out on this node", Token).list_response::<LockoutDetails>();
+        Spec::new("List the addresses locked out on this node", Token).list_response::<LockoutInfo>();
 
     LiftLockout DELETE "/v1/admin/lockouts/{name}" 204 Applied Token LockoutLift lockouts::lift(lockouts):
         Spec::new("Remove the lockout of an address", Token).parameter("address", Text);
 
     ReadCluster GET "/v1/admin/cluster" 200 Applied Token ClusterRead cluster::read(cluster, engines, commit):
-        Spec::new("Get the cluster's members and leader", Token).response::<cluster::ClusterStatus>();
+        Spec::new("Get the cluster's members and leader", Token).response::<ClusterInfo>();
 
     AddNode POST "/v1/admin/cluster/nodes" 201 Applied Token ClusterAddNode cluster::add_node(cluster):
         Spec::new("Add a node as a non-voting learner", Token).request::<AddNodeRequest>().response::<MemberAnswer>()
@@ -555,7 +554,7 @@ endpoints! {
         Spec::new("Rewrap all data keys and wait for completion", Token).response::<RewrapAnswer>();
 
     ReadRewrapStatus GET "/v1/admin/kms/rewrap/status" 200 Applied Token KmsRewrapStatus kms::rewrap_status(rewrap_passes):
-        Spec::new("Get rewrap progress", Token).response::<RewrapDetails>();
+        Spec::new("Get rewrap progress", Token).response::<RewrapStatus>();
 
     ReadRowKeys GET "/v1/admin/kms/keys" 200 Applied Token KmsKeys row_keys::read(key_replacement):
         Spec::new("Get the state of the integrity key and mount keys", Token).response::<RowKeys>();

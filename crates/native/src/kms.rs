@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use hyperion_vault_api::kms::{
     BranchKeyStatus, BranchKeyUse, EndedRewrapPass, KeyVerification, KmsStatus, MasterKeyUse,
-    NodeVerification, RewrapAnswer, RewrapDetails, RewrapPass, RewrapStatus,
+    NodeVerification, RewrapAnswer, RewrapPass, RewrapStatus,
 };
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app_operations::keys::rewrap::{RewrapPasses, RewrapProgress};
@@ -27,10 +27,7 @@ pub(crate) async fn rewrap(rewrap_passes: &RewrapPasses, call: &mut Call) -> Han
 pub(crate) async fn rewrap_status(rewrap_passes: &RewrapPasses, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     let progress = rewrap_passes.progress(permit).await?;
-    let pending_unknown = progress.pending_unknown.clone();
-    let mut details = RewrapDetails::from(status(progress));
-    details.pending_unknown = pending_unknown;
-    Ok(respond::json(StatusCode::OK, &details))
+    Ok(respond::json(StatusCode::OK, &status(progress)))
 }
 
 pub(crate) async fn key_status(key_status: &KeyStatus, call: &mut Call) -> HandlerResult {
@@ -132,7 +129,7 @@ fn branch_key_status(report: BranchKeyReport) -> BranchKeyStatus {
 }
 
 fn status(progress: RewrapProgress) -> RewrapStatus {
-    let RewrapProgress { enabled, rewrap_state, pending, latest_rotation_at, .. } = progress;
+    let RewrapProgress { enabled, rewrap_state, pending, latest_rotation_at, pending_unknown, .. } = progress;
     let pass = rewrap_state.as_ref().and_then(|rewrap_state| rewrap_state.pass);
     let last = rewrap_state.as_ref().and_then(|rewrap_state| rewrap_state.last.as_ref());
     RewrapStatus {
@@ -147,6 +144,7 @@ fn status(progress: RewrapProgress) -> RewrapStatus {
         pass: pass.map(running_pass),
         last_pass: last.map(ended_pass),
         target_key_id: rewrap_state.map(|rewrap_state| rewrap_state.target.kms_key_id),
+        pending_unknown,
     }
 }
 

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use axum::http::StatusCode;
-use hyperion_vault_api::lockouts::LockoutDetails;
+use hyperion_vault_api::lockouts::LockoutInfo;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::access::authentication::LockoutGuard;
 use hyperion_vault_app::error::AppError;
@@ -16,7 +16,7 @@ pub(crate) async fn list(lockouts: &LockoutGuard, call: &mut Call) -> HandlerRes
     let listed = lockouts.list(call.admin()?);
     let infos: Vec<_> = listed
         .iter()
-        .map(|lockout| LockoutDetails {
+        .map(|lockout| LockoutInfo {
             address: lockout.client.to_string(),
             locked_until: rfc3339(lockout.until),
             scope: (lockout.scope != Scope::Address).then(|| lockout.scope.as_str().to_owned()),

@@ -2,8 +2,8 @@
 
 use axum::http::StatusCode;
 use hyperion_vault_api::notifications::{
-    AccessOptions, AddedDestination, DestinationBody, DestinationChoice, DestinationDetails, DestinationInfo,
-    DestinationTest, OfferedDestination,
+    AddedDestination, DestinationChoice, DestinationInfo, DestinationRequest, DestinationTest,
+    OfferedDestination,
 };
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::time::rfc3339;
@@ -22,13 +22,12 @@ pub(crate) async fn list(
     call: &mut Call,
 ) -> HandlerResult {
     let statuses = notifications.list(call.admin()?, problems.latest().unwrap_or_default())?;
-    let infos: Vec<_> =
-        statuses.iter().map(|status| DestinationDetails::new(info(status), options(status))).collect();
+    let infos: Vec<_> = statuses.iter().map(info).collect();
     Ok(respond::json(StatusCode::OK, &infos))
 }
 
 pub(crate) async fn add(notifications: &Notifications, call: &mut Call) -> HandlerResult {
-    let (permit, request) = call.admin_with::<DestinationBody>().await?;
+    let (permit, request) = call.admin_with::<DestinationRequest>().await?;
     let new = NewDestination {
         url: request.url.expose(),
         format: request.format.as_deref(),
@@ -82,19 +81,10 @@ pub(crate) async fn choose(notifications: &Notifications, owners: &Owners, call:
     Ok(respond::no_content())
 }
 
-fn options(status: &DestinationStatus) -> AccessOptions {
-    let mut options = AccessOptions::default();
-    if let Some(access) = &status.subscription.access {
-        options.access = Some(access.projects.as_str().to_owned());
-        options.admin_logins = Some(access.admin_logins);
-        options.vault_url.clone_from(&access.vault_url);
-    }
-    options
-}
-
 fn info(status: &DestinationStatus) -> DestinationInfo {
     let subscription = &status.subscription;
     let (state, incident) = status.state();
+    let access = subscription.access.as_ref();
     DestinationInfo {
         name: status.name.clone(),
         format: subscription.format.as_str().to_owned(),
@@ -106,5 +96,8 @@ fn info(status: &DestinationStatus) -> DestinationInfo {
         state: state.to_owned(),
         since: incident.map(|incident| rfc3339(incident.since)),
         cause: incident.map(|incident| incident.cause.clone()),
+        access: access.map(|access| access.projects.as_str().to_owned()),
+        admin_logins: access.map(|access| access.admin_logins),
+        vault_url: access.and_then(|access| access.vault_url.clone()),
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use axum::http::StatusCode;
 use hyperion_vault_api::json::Object;
-use hyperion_vault_api::roles::{CreateRoleBody, Permission, RoleDetails, SetPermissionsBody};
+use hyperion_vault_api::roles::{CreateRoleRequest, Permission, RoleInfo, SetPermissionsRequest};
 use hyperion_vault_app::access::roles::{NewRole, Roles, revision_of};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::projects::Projects;
@@ -16,7 +16,7 @@ use hyperion_vault_pipeline::{Call, respond};
 use crate::HandlerResult;
 
 pub(crate) async fn create(roles: &Roles, projects: &Projects, call: &mut Call) -> HandlerResult {
-    let (permit, request) = call.admin_with::<CreateRoleBody>().await?;
+    let (permit, request) = call.admin_with::<CreateRoleRequest>().await?;
     let name = parse_name(&request.name, call)?;
     let description = request.description.as_deref().map(Description::parse).transpose();
     let new = NewRole {
@@ -50,7 +50,7 @@ pub(crate) async fn read(roles: &Roles, call: &mut Call) -> HandlerResult {
 pub(crate) async fn set_permissions(roles: &Roles, call: &mut Call) -> HandlerResult {
     call.admin()?;
     let name = parse_parameter(call)?;
-    let request: SetPermissionsBody = call.json().await?;
+    let request: SetPermissionsRequest = call.json().await?;
     let permit = call.admin()?;
     let rules = parse_rules(&request.permissions, &request.path_permissions.unwrap_or_default())?;
     let role = match request.replaces {
@@ -90,8 +90,8 @@ fn parse_name(name: &str, call: &mut Call) -> Result<RoleName, AppError> {
     RoleName::parse(name).map_err(|error| AppError::Invalid(format!("name {error}")))
 }
 
-fn details(roles: &Roles, role: &Role) -> Result<RoleDetails, AppError> {
-    Ok(RoleDetails::new(role, roles.warnings(role)?))
+fn details(roles: &Roles, role: &Role) -> Result<RoleInfo, AppError> {
+    Ok(RoleInfo::new(role, roles.warnings(role)?))
 }
 
 fn parse_rules(names: &[Object<Permission>], paths: &[Object<Permission>]) -> Result<Vec<Rule>, AppError> {

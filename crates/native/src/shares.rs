@@ -2,7 +2,7 @@
 //! preview must not consume the share.
 
 use axum::http::StatusCode;
-use hyperion_vault_api::access::{ListedShare, ShareInfo};
+use hyperion_vault_api::access::ShareInfo;
 use hyperion_vault_api::history::{OpenShareRequest, OpenedShare, ShareAnswer, ShareRequest};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::time::rfc3339;
@@ -43,14 +43,12 @@ pub(crate) async fn store(shares: &Shares, mounts: &SecretMounts, call: &mut Cal
 pub(crate) async fn list(shares: &Shares, call: &mut Call) -> HandlerResult {
     let caller = call.principal()?;
     call.no_query()?;
-    let listed = shares.list(&caller).await?.into_iter().map(|share| {
-        let info = ShareInfo {
-            id: share.accessor.to_string(),
-            created_by: share.created_by,
-            created_at: rfc3339(share.created_at),
-            expires_at: rfc3339(share.created_at.plus(share.ttl)),
-        };
-        ListedShare::new(info, share.secret)
+    let listed = shares.list(&caller).await?.into_iter().map(|share| ShareInfo {
+        id: share.accessor.to_string(),
+        created_by: share.created_by,
+        created_at: rfc3339(share.created_at),
+        expires_at: rfc3339(share.created_at.plus(share.ttl)),
+        secret: share.secret,
     });
     Ok(respond::json(StatusCode::OK, &listed.collect::<Vec<_>>()))
 }

@@ -3,7 +3,7 @@
 use axum::http::{HeaderValue, StatusCode};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::tokens::{
-    GivenTokenInfo, IssueTokenBody, IssuedToken, TokenDetails, TokenInfo, TokenValueRequest,
+    GivenTokenInfo, IssueTokenRequest, IssuedToken, TokenDetails, TokenInfo, TokenValueRequest,
 };
 use hyperion_vault_app::access::tokens::{NewToken, TokenCursor, TokenKinds, Tokens};
 use hyperion_vault_app::error::AppError;
@@ -24,7 +24,7 @@ use crate::secrets::response::NEXT_AFTER;
 const PAGE_TOKENS_MAX: usize = 1_000;
 
 pub(crate) async fn issue(tokens: &Tokens, call: &mut Call) -> HandlerResult {
-    let (permit, request) = call.admin_with::<IssueTokenBody>().await?;
+    let (permit, request) = call.admin_with::<IssueTokenRequest>().await?;
     let name = parse_name(&request.name, call)?;
     let roles: Vec<_> = request.role.into_iter().chain(request.roles).collect();
     let permissions = Permissions::parse(&roles, &request.policies).map_err(AppError::from)?;

@@ -8,99 +8,75 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use super::locate::Named;
 use super::{ApiRequest, Client, ClientError, Path, X_REQUEST_ID, header, read_json, read_list, write};
 use crate::audit::{AuditHeads, AuditMatches, AuditPage, AuditStatus};
 use crate::audit_discard::{AuditDiscard, AuditDiscardRequest};
 use crate::audit_export::{AuditLines, AuditRange};
 use crate::cluster::{
-    ClusterHealth, ClusterInfo, ClusterReport, MemberAnswer, StepDownAnswer, TimeRewind, WARNING_HEADER,
+    ClusterInfo, MemberAnswer, NodeNotes, StepDownAnswer, TOKENLESS_READS_HEADER, TimeRewind, WARNING_HEADER,
 };
-use crate::kms::{KeyVerification, KmsStatus, RewrapAnswer, RewrapDetails, RewrapStatus};
-use crate::lockouts::{LockoutDetails, LockoutInfo};
-use crate::roles::{Permission, RoleInfo};
+use crate::kms::{KeyVerification, KmsStatus, RewrapAnswer, RewrapStatus};
+use crate::lockouts::LockoutInfo;
 use crate::secrets::{
-    CreateSecretRequest, SecretMetadata, SecretValue, UpdateSecretRequest, VerifyAnswer, VerifyRequest,
-    VersionInfo,
+    CreateSecretRequest, SecretMetadata, UpdateSecretRequest, VerifyAnswer, VerifyRequest, VersionInfo,
 };
-use crate::tokens::{GivenTokenInfo, IssueTokenRequest, IssuedToken, TokenInfo};
+use crate::tokens::{GivenTokenInfo, TokenInfo};
 use crate::written::WrittenVersion;
 
 /// Response header with the percent-encoded cursor for the next page.
 const X_NEXT_AFTER: &str = "x-next-after";
 
-/// Page size for [`Client::some_given_tokens`].
-const SAMPLE_LIMIT: &str = "100";
+/// What [`Client::delete_secret`] deletes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Deletion {
+    /// The secret, which can be undeleted during the retention period.
+    Recoverable,
+    /// The secret and all its versions, for good.
+    Permanent,
+    /// The value of one past version, for good.
+    Version(u64),
+}
 
 /// Secrets.
 #[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
 impl Client {
-    /// `POST /v1/secrets`, for a caller who may also read the secret. Any other gets [`ClientError::Unreadable`] although
-    /// the secret was created, and should use [`Client::create_secret_without_value`].
-    pub async fn create_secret(&self, request: &CreateSecretRequest) -> Result<SecretValue, ClientError> {
-        self.create_as(request).await
-    }
-
-    /// `POST /v1/secrets`. Ignores the value in the response, so the caller need not be able to read.
-    pub async fn create_secret_without_value(
-        &self,
-        request: &CreateSecretRequest,
-    ) -> Result<WrittenVersion, ClientError> {
-        self.create_as(request).await
-    }
-
-    async fn create_as<T: Named + DeserializeOwned>(
-        &self,
-        request: &CreateSecretRequest,
-    ) -> Result<T, ClientError> {
+    /// `POST /v1/secrets`. The caller need not be able to read the secret. [`Client::read_secret`] gets a generated value.
+    pub async fn create_secret(&self, request: &CreateSecretRequest) -> Result<WrittenVersion, ClientError> {
         let at = self.locate(&request.name).await?;
-        let call = ApiRequest::keyed(Method::POST, Path::new("/v1/secrets"))
-            .with(write::create_secret(at.name(), request));
-        at.request(call).await
+        let body = write::create_secret(at.name(), request)?;
+        at.request(ApiRequest::keyed(Method::POST, Path::new("/v1/secrets")).with(body)).await
     }
 
-    /// `GET /v1/secrets/{name}`. Reads the current version unless `version` is given.
-    pub async fn read_secret(&self, name: &str, version: Option<u64>) -> Result<SecretValue, ClientError> {
-        let at = self.locate(name).await?;
-        let version = version.map(|version| version.to_string());
-        let query: Vec<_> = version.iter().map(|version| ("version", version.as_str())).collect();
-        at.request(ApiRequest::read(at.secret()?.with(&query))).await
-    }
-
-    /// `PUT /v1/secrets/{name}`. Set `is_applied` if the database already has the password (`?apply=false`).
+    /// `PUT /v1/secrets/{name}`: updates the value, the settings or both. The format cannot change.
     pub async fn update_secret(
         &self,
         name: &str,
         request: &UpdateSecretRequest,
-        is_applied: bool,
     ) -> Result<SecretMetadata, ClientError> {
         let at = self.locate(name).await?;
-        let query: &[_] = if is_applied { &[("apply", "false")] } else { &[] };
-        let call = ApiRequest::keyed(Method::PUT, at.secret()?.with(query));
-        at.request(call.with(write::update_secret(request))).await
+        let query: &[_] = if request.is_applied { &[("apply", "false")] } else { &[] };
+        let mut path = at.secret()?.with(query);
+        for source in &request.sources {
+            path = path.with(&[("source", &self.beside(name, source))]);
+        }
+        at.request(ApiRequest::keyed(Method::PUT, path).with(write::update_secret(request)?)).await
     }
 
     /// `DELETE /v1/secrets/{name}`.
-    pub async fn delete_secret(&self, name: &str) -> Result<(), ClientError> {
+    pub async fn delete_secret(&self, name: &str, deletion: Deletion) -> Result<(), ClientError> {
         let at = self.locate(name).await?;
-        at.client.execute(ApiRequest::keyed(Method::DELETE, at.secret()?)).await.map(drop)
+        let path = match deletion {
+            Deletion::Recoverable => at.secret()?.with(&[("recoverable", "true")]),
+            Deletion::Permanent => at.secret()?,
+            Deletion::Version(version) => at.secret()?.with(&[("version", &version.to_string())]),
+        };
+        at.client.execute(ApiRequest::keyed(Method::DELETE, path)).await.map(drop)
     }
 
-    /// `POST /v1/secrets/{name}/rotate`, for a caller who may also read the secret. Any other gets
-    /// [`ClientError::Unreadable`] although the secret was rotated, and should use [`Client::rotate_secret_without_value`].
-    pub async fn rotate_secret(&self, name: &str) -> Result<SecretValue, ClientError> {
-        self.rotate_as(name).await
-    }
-
-    /// `POST /v1/secrets/{name}/rotate`. Ignores the value in the response, so the caller need not be able to read.
-    pub async fn rotate_secret_without_value(&self, name: &str) -> Result<WrittenVersion, ClientError> {
-        self.rotate_as(name).await
-    }
-
-    async fn rotate_as<T: Named + DeserializeOwned>(&self, name: &str) -> Result<T, ClientError> {
+    /// `POST /v1/secrets/{name}/rotate`. The caller need not be able to read the secret.
+    pub async fn rotate_secret(&self, name: &str) -> Result<WrittenVersion, ClientError> {
         let at = self.locate(name).await?;
-        let path = at.secret()?.then("/rotate");
-        at.request(ApiRequest::once(Method::POST, path)).await
+        at.request(ApiRequest::once(Method::POST, at.secret()?.then("/rotate"))).await
     }
 
     /// `POST /v1/secrets/{name}/verify`.
@@ -115,9 +91,9 @@ impl Client {
         read_json(at.client.execute(call.with(write::verify(request))).await?).await
     }
 
-    /// `GET /v1/secrets`: lists secrets by prefix, fetching all pages.
-    pub async fn list_secrets(&self, prefix: &str) -> Result<Vec<SecretMetadata>, ClientError> {
-        self.locate(prefix).await?.list("/v1/secrets", "").await
+    /// `GET /v1/secrets`: lists the secrets whose names start with `prefix` and contain `part`, fetching all pages.
+    pub async fn list_secrets(&self, prefix: &str, part: &str) -> Result<Vec<SecretMetadata>, ClientError> {
+        self.locate(prefix).await?.list("/v1/secrets", part).await
     }
 
     /// `LIST /v1/secret/metadata/{folder}` of the Vault-compatible API. Returns the direct children, including those that
@@ -179,51 +155,9 @@ fn decode(name: &str) -> String {
 /// Roles and tokens.
 #[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
 impl Client {
-    /// `POST /v1/roles`.
-    pub async fn create_role(
-        &self,
-        name: &str,
-        description: Option<&str>,
-        is_admin: bool,
-        permissions: &[Permission],
-    ) -> Result<RoleInfo, ClientError> {
-        let body = json!({"name": name, "description": description, "is_admin": is_admin, "permissions": permissions});
-        let call = ApiRequest::once(Method::POST, Path::new("/v1/roles")).with(write::plain(&body));
-        read_json(self.execute(call).await?).await
-    }
-
-    /// `GET /v1/roles`.
-    pub async fn list_roles(&self) -> Result<Vec<RoleInfo>, ClientError> {
-        read_list(self.execute(ApiRequest::read(Path::new("/v1/roles"))).await?).await
-    }
-
-    /// `GET /v1/roles/{name}`.
-    pub async fn read_role(&self, name: &str) -> Result<RoleInfo, ClientError> {
-        read_json(self.execute(ApiRequest::read(Path::role(name)?)).await?).await
-    }
-
-    /// `PUT /v1/roles/{name}/permissions`.
-    pub async fn set_permissions(
-        &self,
-        name: &str,
-        permissions: &[Permission],
-    ) -> Result<RoleInfo, ClientError> {
-        let path = Path::role(name)?.then("/permissions");
-        let call = ApiRequest { is_idempotent: true, ..ApiRequest::once(Method::PUT, path) };
-        read_json(self.execute(call.with(write::plain(&json!({"permissions": permissions})))).await?).await
-    }
-
     /// `DELETE /v1/roles/{name}`.
     pub async fn delete_role(&self, name: &str) -> Result<(), ClientError> {
         self.execute(ApiRequest::once(Method::DELETE, Path::role(name)?)).await.map(drop)
-    }
-
-    /// `POST /v1/tokens`.
-    pub async fn issue_token(&self, request: &IssueTokenRequest) -> Result<IssuedToken, ClientError> {
-        let body = json!({"name": request.name, "role": request.role,
-            "expires_in_secs": request.expires_in_secs, "allowed_ips": request.allowed_ips});
-        let call = ApiRequest::once(Method::POST, Path::new("/v1/tokens")).with(write::plain(&body));
-        read_json(self.execute(call).await?).await
     }
 
     /// `GET /v1/tokens`.
@@ -231,20 +165,14 @@ impl Client {
         read_list(self.execute(ApiRequest::read(Path::new("/v1/tokens"))).await?).await
     }
 
-    /// `GET /v1/tokens?given=true`: lists service tokens, fetching all pages.
-    pub async fn list_given_tokens(&self) -> Result<Vec<GivenTokenInfo>, ClientError> {
-        self.read_pages("/v1/tokens", &[("given", "true")]).await
-    }
-
-    /// Like [`Client::list_given_tokens`], for those whose identity contains `text` in any case. An older server answers 400.
-    pub async fn find_given_tokens(&self, text: &str) -> Result<Vec<GivenTokenInfo>, ClientError> {
-        self.read_pages("/v1/tokens", &[("given", "true"), ("identity", text)]).await
-    }
-
-    /// Lists up to 100 service tokens, as a cheap check for whether any exist.
-    pub async fn some_given_tokens(&self) -> Result<Vec<GivenTokenInfo>, ClientError> {
-        let path = Path::new("/v1/tokens").with(&[("given", "true"), ("limit", SAMPLE_LIMIT)]);
-        read_list(self.execute(ApiRequest::read(path)).await?).await
+    /// `GET /v1/tokens?given=true`: the service tokens, or those whose identity contains `identity` in any case.
+    pub async fn list_given_tokens(
+        &self,
+        identity: Option<&str>,
+    ) -> Result<Vec<GivenTokenInfo>, ClientError> {
+        let mut query = vec![("given", "true")];
+        query.extend(identity.map(|text| ("identity", text)));
+        self.read_pages("/v1/tokens", &query).await
     }
 
     /// `DELETE /v1/tokens/{name}`. Service tokens are identified by accessor.
@@ -257,51 +185,26 @@ impl Client {
 #[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
 impl Client {
     /// `GET /v1/admin/cluster`.
-    pub async fn cluster(&self) -> Result<ClusterInfo, ClientError> {
-        Ok(self.cluster_with_warnings().await?.0)
-    }
-
-    /// `GET /v1/admin/cluster`, with whether commits succeed and the round trip to each member.
-    pub async fn cluster_report(&self) -> Result<ClusterReport, ClientError> {
-        Ok(self.cluster_health().await?.report)
-    }
-
-    /// `GET /v1/admin/cluster`, with everything that the node reports.
-    pub async fn cluster_health(&self) -> Result<ClusterHealth, ClientError> {
-        read_json(self.execute(ApiRequest::get(Path::new("/v1/admin/cluster"))).await?).await
-    }
-
-    /// `GET /v1/admin/cluster`, with the warnings about the responding node's configuration.
-    pub async fn cluster_with_warnings(&self) -> Result<(ClusterInfo, Vec<String>), ClientError> {
-        self.cluster_with_warnings_as().await
-    }
-
-    /// Like [`Client::cluster_with_warnings`], for a type with fields that [`ClusterInfo`] lacks.
-    pub async fn cluster_with_warnings_as<T: DeserializeOwned>(
-        &self,
-    ) -> Result<(T, Vec<String>), ClientError> {
+    pub async fn cluster(&self) -> Result<(ClusterInfo, NodeNotes), ClientError> {
         let response = self.execute(ApiRequest::get(Path::new("/v1/admin/cluster"))).await?;
-        let warnings = response
-            .headers()
-            .get_all(WARNING_HEADER)
-            .iter()
-            .filter_map(|value| value.to_str().ok())
-            .map(str::to_owned)
-            .collect();
-        Ok((read_json(response).await?, warnings))
+        let warnings = response.headers().get_all(WARNING_HEADER).iter();
+        let notes = NodeNotes {
+            warnings: warnings.filter_map(|value| value.to_str().ok()).map(str::to_owned).collect(),
+            tokenless_reads: header(&response, TOKENLESS_READS_HEADER).and_then(|flag| flag.parse().ok()),
+        };
+        Ok((read_json(response).await?, notes))
     }
 
-    /// `POST /v1/admin/cluster/nodes`.
-    pub async fn add_node(&self, id: u64, address: &str) -> Result<MemberAnswer, ClientError> {
+    /// `POST /v1/admin/cluster/nodes`. A node that `is_expected` need not be running, and votes once it has caught up.
+    pub async fn add_node(
+        &self,
+        id: u64,
+        address: &str,
+        is_expected: bool,
+    ) -> Result<MemberAnswer, ClientError> {
         let body = write::plain(&json!({"id": id, "address": address}));
-        let call = ApiRequest::once(Method::POST, Path::new("/v1/admin/cluster/nodes")).with(body);
-        read_json(self.execute(call.allow_long()).await?).await
-    }
-
-    /// `POST /v1/admin/cluster/nodes?expected=true`. The node need not be running, and votes once it has caught up.
-    pub async fn add_expected_node(&self, id: u64, address: &str) -> Result<MemberAnswer, ClientError> {
-        let body = write::plain(&json!({"id": id, "address": address}));
-        let path = Path::new("/v1/admin/cluster/nodes").with(&[("expected", "true")]);
+        let query: &[_] = if is_expected { &[("expected", "true")] } else { &[] };
+        let path = Path::new("/v1/admin/cluster/nodes").with(query);
         read_json(self.execute(ApiRequest::once(Method::POST, path).with(body).allow_long()).await?).await
     }
 
@@ -351,11 +254,6 @@ impl Client {
 
     /// `GET /v1/admin/kms/rewrap/status`.
     pub async fn rewrap_status(&self) -> Result<RewrapStatus, ClientError> {
-        Ok(self.rewrap_details().await?.status)
-    }
-
-    /// Like [`Client::rewrap_status`], and says if the pending work is unknown.
-    pub async fn rewrap_details(&self) -> Result<RewrapDetails, ClientError> {
         read_json(self.execute(ApiRequest::get(Path::new("/v1/admin/kms/rewrap/status"))).await?).await
     }
 
@@ -378,11 +276,6 @@ impl Client {
 
     /// `GET /v1/admin/lockouts`.
     pub async fn list_lockouts(&self) -> Result<Vec<LockoutInfo>, ClientError> {
-        read_list(self.execute(ApiRequest::get(Path::new("/v1/admin/lockouts"))).await?).await
-    }
-
-    /// Like [`Client::list_lockouts`], with what each lockout blocks.
-    pub async fn list_lockout_details(&self) -> Result<Vec<LockoutDetails>, ClientError> {
         read_list(self.execute(ApiRequest::get(Path::new("/v1/admin/lockouts"))).await?).await
     }
 
@@ -409,7 +302,7 @@ impl Client {
         read_json(self.execute(ApiRequest::get(Path::new("/v1/admin/audit/status"))).await?).await
     }
 
-    /// `POST /v1/admin/audit/discard`. Older servers respond with 404.
+    /// `POST /v1/admin/audit/discard`.
     pub async fn discard_audit(&self, request: &AuditDiscardRequest) -> Result<AuditDiscard, ClientError> {
         let call = ApiRequest::once(Method::POST, Path::new("/v1/admin/audit/discard"));
         read_json(self.execute(call.with(write::plain(&json!(request))).allow_long()).await?).await

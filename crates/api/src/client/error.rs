@@ -6,6 +6,8 @@ use std::io;
 
 use rustls::AlertDescription;
 
+use crate::error::ErrorCode;
+
 const CERTIFICATE_ALERTS: [AlertDescription; 7] = [
     AlertDescription::CertificateRequired,
     AlertDescription::BadCertificate,
@@ -21,6 +23,9 @@ const CLOSED_EARLY: &str = "the connection was closed before the request was sen
 const INVALID_HTTP_VERSION: &str = "invalid HTTP version parsed";
 const NOT_TLS: &str = "the server did not respond with TLS; try http:// instead of https://";
 const NOT_HTTP: &str = "the server did not respond with HTTP; try https:// instead of http://";
+
+/// What to tell a user whose vault runs a release that this client does not support.
+pub const OUTDATED_SERVER: &str = "this vault is older than the client; upgrade all of its nodes";
 
 /// A node that could not be reached.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,6 +43,8 @@ pub enum ClientError {
         message: String,
         /// Identifies the request in the server log and audit log.
         request_id: Option<String>,
+        /// Why it was refused. `None` if this client does not know the reason.
+        code: Option<ErrorCode>,
     },
     #[error("no node could be reached{}", UnreachedList(.0))]
     Unreachable(Vec<Unreached>),
@@ -50,6 +57,29 @@ pub enum ClientError {
 }
 
 impl ClientError {
+    /// A refusal that no server has given a code, which is inferred from the status and the message.
+    #[must_use]
+    pub fn refused(status: u16, message: String) -> ClientError {
+        let code = super::uncoded::infer_code(status, &message);
+        ClientError::Refused { status, message, request_id: None, code }
+    }
+
+    /// Returns why the request was refused, or `None` if it was not refused or this client does not know the reason.
+    #[must_use]
+    pub fn code(&self) -> Option<ErrorCode> {
+        match self {
+            ClientError::Refused { code, .. } => *code,
+            ClientError::Unconfirmed { .. } => Some(ErrorCode::Unconfirmed),
+            ClientError::Unreachable(_) | ClientError::BrokeOff { .. } | ClientError::Unreadable => None,
+        }
+    }
+
+    /// Whether [`ClientError::code`] returns `code`.
+    #[must_use]
+    pub fn has_code(&self, code: ErrorCode) -> bool {
+        self.code() == Some(code)
+    }
+
     /// The HTTP status, if the request was rejected.
     #[must_use]
     pub fn status(&self) -> Option<u16> {

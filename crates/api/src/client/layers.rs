@@ -12,13 +12,12 @@ use crate::layers::{
 };
 use crate::projects::ProjectChange;
 
-pub(super) type LayersHandler = Arc<dyn Fn(Result<EnvironmentLayers, ClientError>) + Send + Sync>;
 pub(super) type EnvironmentHandler = Arc<dyn Fn(Result<EnvironmentRecord, ClientError>) + Send + Sync>;
 
 #[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
 impl Client {
-    /// Like [`Client::read_project`], with layers and shares.
-    pub async fn read_project_details(&self, name: &str) -> Result<ProjectDetails, ClientError> {
+    /// `GET /v1/admin/projects/{name}`.
+    pub async fn read_project(&self, name: &str) -> Result<ProjectDetails, ClientError> {
         read_json(self.execute(ApiRequest::read(self.project_path(name, "")?)).await?).await
     }
 
@@ -32,17 +31,7 @@ impl Client {
         read_json(self.execute(call.with(write::plain(&json!(request)))).await?).await
     }
 
-    /// Calls `handler` before returning a single secret whose environment has layers. It takes no further request.
-    #[must_use]
-    pub fn on_layers(
-        self,
-        handler: impl Fn(Result<EnvironmentLayers, ClientError>) + Send + Sync + 'static,
-    ) -> Client {
-        Client { on_layers: Some(Arc::new(handler)), ..self }
-    }
-
     /// Calls `handler` before returning a single secret that belongs to a project's environment. It takes no further request.
-    /// An older server reports only the names and layers, and only if there are layers.
     #[must_use]
     pub fn on_environment(
         self,
@@ -52,11 +41,6 @@ impl Client {
     }
 
     pub(super) fn report_layers(&self, response: &Response) {
-        if let Some(handler) = &self.on_layers
-            && let Some(layers) = parse_header(response, LAYERS_HEADER).transpose()
-        {
-            handler(layers);
-        }
         if let Some(handler) = &self.on_environment
             && let Some(record) = environment_of(response).transpose()
         {

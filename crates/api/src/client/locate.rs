@@ -18,8 +18,8 @@ use zeroize::Zeroizing;
 
 use super::{ApiRequest, Client, ClientError, Path, header, path, read_json};
 use crate::error::ErrorCode;
-use crate::history::{DeletedSecret, DescribedSecret, SecretMaterial};
-use crate::secrets::{LOOKALIKE_HEADER, SecretMetadata, SecretValue};
+use crate::history::{DeletedSecret, SecretMaterial};
+use crate::secrets::{LOOKALIKE_HEADER, SecretMetadata};
 use crate::written::WrittenVersion;
 
 /// A mount can be replaced by one of another type, or by one above or below its path.
@@ -233,7 +233,6 @@ impl Located {
         part: &str,
     ) -> Result<Vec<T>, ClientError> {
         let mut query = vec![("prefix", self.name()), ("contains", part)];
-        // Older servers reject unknown parameters.
         query.retain(|(_, text)| !text.is_empty());
         Ok(self.client.read_pages(path, &query).await?.into_iter().map(|item| self.named(item)).collect())
     }
@@ -245,20 +244,13 @@ pub(super) trait Named {
 }
 
 macro_rules! named {
-    ($($result:ty: $($field:ident).+,)+) => {$(
+    ($($result:ty),+) => {$(
         impl Named for $result {
             fn name_mut(&mut self) -> &mut String {
-                &mut self.$($field).+
+                &mut self.name
             }
         }
     )+};
 }
 
-named! {
-    DeletedSecret: name,
-    DescribedSecret: metadata.name,
-    SecretMaterial: name,
-    SecretMetadata: name,
-    SecretValue: name,
-    WrittenVersion: name,
-}
+named!(DeletedSecret, SecretMaterial, SecretMetadata, WrittenVersion);

@@ -22,7 +22,7 @@ impl LoginStep {
     pub fn into_token(self) -> Result<GivenToken, ClientError> {
         let LoginStep::Token(token) = self else {
             let message = "this login needs a second factor; use `hyperion-vault login`".to_owned();
-            return Err(ClientError::Refused { status: 403, message, request_id: None });
+            return Err(ClientError::refused(403, message));
         };
         Ok(token)
     }

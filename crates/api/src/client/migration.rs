@@ -1,9 +1,8 @@
-//! The requests that a migration needs: checking the destination and importing a history.
+//! The request with which a migration imports a secret's history.
 
 use reqwest::Method;
 
-use super::{ApiRequest, Client, ClientError, Path, header, path, read_json};
-use crate::cluster::{ClusterInfo, TOKENLESS_READS_HEADER};
+use super::{ApiRequest, Client, ClientError, path};
 use crate::import::ImportRequest;
 use crate::secrets::SecretMetadata;
 
@@ -19,13 +18,5 @@ impl Client {
         let body = request.to_json().map_err(|_| path::invalid("data", "must be a JSON object"))?;
         let call = ApiRequest::once(Method::POST, at.secret()?.then("/import")).with(body);
         at.request(call.allow_long()).await
-    }
-
-    /// `GET /v1/admin/cluster`, with whether the responding node serves reads without a token. That is `None` if the
-    /// node's version does not report it.
-    pub async fn cluster_with_tokenless_reads(&self) -> Result<(ClusterInfo, Option<bool>), ClientError> {
-        let response = self.execute(ApiRequest::get(Path::new("/v1/admin/cluster"))).await?;
-        let is_tokenless = header(&response, TOKENLESS_READS_HEADER).and_then(|flag| flag.parse().ok());
-        Ok((read_json(response).await?, is_tokenless))
     }
 }

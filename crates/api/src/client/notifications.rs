@@ -5,8 +5,8 @@ use reqwest::Method;
 use super::owners::post;
 use super::{ApiRequest, Client, ClientError, Path, read_json, read_list, write};
 use crate::notifications::{
-    AddedDestination, DestinationBody, DestinationChoice, DestinationDetails, DestinationInfo,
-    DestinationRequest, DestinationTest, OfferedDestination,
+    AddedDestination, DestinationChoice, DestinationInfo, DestinationRequest, DestinationTest,
+    OfferedDestination,
 };
 
 #[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
@@ -16,25 +16,11 @@ impl Client {
         read_list(self.execute(ApiRequest::read(Path::new("/v1/admin/notifications"))).await?).await
     }
 
-    /// Like [`Client::list_destinations`], with what each receives about access.
-    pub async fn list_destination_details(&self) -> Result<Vec<DestinationDetails>, ClientError> {
-        read_list(self.execute(ApiRequest::read(Path::new("/v1/admin/notifications"))).await?).await
-    }
-
     /// `PUT /v1/admin/notifications/{name}`.
     pub async fn add_destination(
         &self,
         name: &str,
         request: &DestinationRequest,
-    ) -> Result<AddedDestination, ClientError> {
-        self.add_destination_with(name, &DestinationBody::from(request)).await
-    }
-
-    /// Like [`Client::add_destination`], with the fields about access. An older server refuses those.
-    pub async fn add_destination_with(
-        &self,
-        name: &str,
-        request: &DestinationBody,
     ) -> Result<AddedDestination, ClientError> {
         let call = ApiRequest::once(Method::PUT, Path::destination(name, "")?);
         read_json(self.execute(call.with(write::destination(request))).await?).await

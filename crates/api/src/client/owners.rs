@@ -5,15 +5,12 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{ApiRequest, Client, ClientError, Path, read_json, read_list, write};
-use crate::access::{ProjectAccessListing, SetupReport};
+use crate::access::{ProjectAccess, SetupReport};
 use crate::audit::AuditMatches;
-use crate::error::ErrorCode;
 use crate::invitations::{InvitationRequest, IssuedInvitation};
 use crate::kept::{KeptAccess, KeptAccessRequest, KeptInProjectRequest};
 use crate::offboarding::SeenInProject;
-use crate::owners::{
-    ProjectAccess, ProjectInvitationRequest, ProjectLoginRequest, ProjectTokenRequest, SetAccessRequest,
-};
+use crate::owners::{ProjectInvitationRequest, ProjectLoginRequest, ProjectTokenRequest, SetAccessRequest};
 use crate::problems::ProblemInfo;
 use crate::temporary::{TemporaryAccess, TemporaryAccessRequest};
 use crate::tokens::IssuedToken;
@@ -21,15 +18,9 @@ use crate::uses::UseReport;
 
 #[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
 impl Client {
-    /// `POST /v1/admin/people/invite`. Returns `None` if any node of the cluster is too old for this call.
-    pub async fn invite(&self, request: &InvitationRequest) -> Result<Option<IssuedInvitation>, ClientError> {
-        match self.execute(post(Path::new("/v1/admin/people/invite"), request)).await {
-            Err(error) if error.has_code(ErrorCode::UpgradeRequired) => Ok(None),
-            Err(error) if error.status() == Some(404) && !error.has_code(ErrorCode::MountNotFound) => {
-                Ok(None)
-            }
-            response => read_json(response?).await.map(Some),
-        }
+    /// `POST /v1/admin/people/invite`.
+    pub async fn invite(&self, request: &InvitationRequest) -> Result<IssuedInvitation, ClientError> {
+        read_json(self.execute(post(Path::new("/v1/admin/people/invite"), request)).await?).await
     }
 
     /// `POST /v1/admin/projects/{name}/invitations`.
@@ -43,11 +34,6 @@ impl Client {
 
     /// `GET /v1/admin/projects/{name}/access`.
     pub async fn project_access(&self, project: &str) -> Result<ProjectAccess, ClientError> {
-        Ok(self.project_members(project).await?.access)
-    }
-
-    /// Like [`Client::project_access`], with the names by which colleagues know the members.
-    pub async fn project_members(&self, project: &str) -> Result<ProjectAccessListing, ClientError> {
         read_json(self.execute(ApiRequest::read(self.project_path(project, "/access")?)).await?).await
     }
 

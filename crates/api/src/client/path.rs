@@ -153,7 +153,7 @@ impl Path {
 
 /// Builds a validation error locally, in the same form as the server's.
 pub(super) fn invalid(field: &str, error: impl Display) -> ClientError {
-    ClientError::Refused { status: INVALID, message: format!("{field} {error}"), request_id: None }
+    ClientError::refused(INVALID, format!("{field} {error}"))
 }
 
 fn encode_mount(path: &str) -> Result<String, ClientError> {

@@ -46,7 +46,7 @@ impl Client {
     }
 
     /// Calls `handler` with the full name of each person whom a request has disabled, enabled, linked or given access to
-    /// a project. An older server sends none. The name may contain control characters.
+    /// a project. The name may contain control characters.
     #[must_use]
     pub fn on_person(self, handler: impl Fn(&str) + Send + Sync + 'static) -> Client {
         Client { on_person: Some(Arc::new(handler)), ..self }

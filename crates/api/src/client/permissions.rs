@@ -6,71 +6,62 @@ use serde_json::{Value, json};
 use super::retry::TimeoutClass;
 use super::{ApiRequest, Client, ClientError, Path, read_json, read_list, write};
 use crate::access::SubjectList;
-use crate::roles::{Permission, RoleDetails};
+use crate::roles::{Permission, RoleInfo};
 use crate::text::SecretText;
-use crate::tokens::{IssueTokenBody, IssuedToken, TokenDetails};
+use crate::tokens::{IssueTokenRequest, IssuedToken, TokenDetails};
 
-/// Adds each rule to the field for its kind. An empty `path_permissions` is omitted, because older servers refuse it.
-fn with_rules(mut body: Value, rules: &[Permission], current: &RoleDetails) -> Value {
+/// Adds each rule to the field for its kind.
+fn with_rules(mut body: Value, rules: &[Permission], current: &RoleInfo) -> Value {
     let (paths, names): (Vec<_>, Vec<_>) = rules.iter().partition(|rule| current.is_full_path(rule));
     if let Some(fields) = body.as_object_mut() {
         fields.insert("permissions".to_owned(), json!(names));
-        fields.extend((!paths.is_empty()).then(|| ("path_permissions".to_owned(), json!(paths))));
+        fields.insert("path_permissions".to_owned(), json!(paths));
     }
     body
 }
 
 #[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
 impl Client {
-    /// Like [`Client::create_role`], but a rule that begins with a slash is on a full path.
-    pub async fn create_role_with_paths(
+    /// `POST /v1/roles`. A rule that begins with a slash is on a full path.
+    pub async fn create_role(
         &self,
         name: &str,
         description: Option<&str>,
         is_admin: bool,
         rules: &[Permission],
-    ) -> Result<RoleDetails, ClientError> {
+    ) -> Result<RoleInfo, ClientError> {
         let body = json!({"name": name, "description": description, "is_admin": is_admin});
-        let body = write::plain(&with_rules(body, rules, &RoleDetails::default()));
+        let body = write::plain(&with_rules(body, rules, &RoleInfo::default()));
         read_json(self.execute(ApiRequest::once(Method::POST, Path::new("/v1/roles")).with(body)).await?)
             .await
     }
 
-    /// Replaces all rules of `role`. See [`RoleDetails::is_full_path`].
-    pub async fn set_rules(
+    /// `PUT /v1/roles/{name}/permissions`: replaces all rules of `role`. See [`RoleInfo::is_full_path`]. With
+    /// `if_unchanged`, it fails if the rules have changed since `role` was read.
+    pub async fn set_permissions(
         &self,
-        role: &RoleDetails,
+        role: &RoleInfo,
         rules: &[Permission],
-    ) -> Result<RoleDetails, ClientError> {
-        let path = Path::role(&role.name)?.then("/permissions");
-        let call = ApiRequest { is_idempotent: true, ..ApiRequest::once(Method::PUT, path) };
-        read_json(self.execute(call.with(write::plain(&with_rules(json!({}), rules, role)))).await?).await
-    }
-
-    /// Like [`Client::set_rules`], but fails if the rules have changed since `role` was read.
-    pub async fn edit_rules(
-        &self,
-        role: &RoleDetails,
-        rules: &[Permission],
-    ) -> Result<RoleDetails, ClientError> {
-        let replaces: Vec<_> = role.permissions.iter().chain(&role.path_permissions).collect();
+        if_unchanged: bool,
+    ) -> Result<RoleInfo, ClientError> {
+        let replaces = if_unchanged.then(|| [role.permissions.as_slice(), &role.path_permissions].concat());
         let body = write::plain(&with_rules(json!({"replaces": replaces}), rules, role));
         let call = ApiRequest::once(Method::PUT, Path::role(&role.name)?.then("/permissions"));
-        read_json(self.execute(call.with(body)).await?).await
+        read_json(self.execute(call.repeatable_if(!if_unchanged).with(body)).await?).await
     }
 
     /// `GET /v1/roles`.
-    pub async fn list_role_details(&self) -> Result<Vec<RoleDetails>, ClientError> {
+    pub async fn list_roles(&self) -> Result<Vec<RoleInfo>, ClientError> {
         read_list(self.execute(ApiRequest::read(Path::new("/v1/roles"))).await?).await
     }
 
     /// `GET /v1/roles/{name}`.
-    pub async fn read_role_details(&self, name: &str) -> Result<RoleDetails, ClientError> {
+    pub async fn read_role(&self, name: &str) -> Result<RoleInfo, ClientError> {
         read_json(self.execute(ApiRequest::read(Path::role(name)?)).await?).await
     }
 
     /// `POST /v1/tokens`, with any number of roles and policies.
-    pub async fn create_token(&self, body: &IssueTokenBody) -> Result<IssuedToken, ClientError> {
+    pub async fn issue_token(&self, body: &IssueTokenRequest) -> Result<IssuedToken, ClientError> {
         let call = ApiRequest::once(Method::POST, Path::new("/v1/tokens")).with(write::plain(&json!(body)));
         read_json(self.execute(call).await?).await
     }

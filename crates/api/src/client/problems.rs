@@ -10,12 +10,12 @@ use crate::problems::{
 
 #[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
 impl Client {
-    /// `GET /v1/admin/problems`. Older servers respond with 404.
+    /// `GET /v1/admin/problems`.
     pub async fn problems(&self) -> Result<ProblemsInfo, ClientError> {
         read_json(self.execute(ApiRequest::get(Path::new("/v1/admin/problems"))).await?).await
     }
 
-    /// `POST /v1/admin/credentials/repair`. Older servers respond with 404.
+    /// `POST /v1/admin/credentials/repair`.
     pub async fn repair_credentials(
         &self,
         request: &CredentialRepairRequest,

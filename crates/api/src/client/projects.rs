@@ -17,14 +17,9 @@ pub(super) type PlanHandler = Arc<dyn Fn(&str) + Send + Sync>;
 
 #[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
 impl Client {
-    /// `GET /v1/admin/projects`, for all mounts. Older servers respond with 404.
+    /// `GET /v1/admin/projects`, for all mounts.
     pub async fn list_projects(&self) -> Result<Vec<ProjectInfo>, ClientError> {
         read_list(self.execute(ApiRequest::read(Path::new("/v1/admin/projects"))).await?).await
-    }
-
-    /// `GET /v1/admin/projects/{name}`.
-    pub async fn read_project(&self, name: &str) -> Result<ProjectInfo, ClientError> {
-        read_json(self.execute(ApiRequest::read(self.project_path(name, "")?)).await?).await
     }
 
     /// `PUT /v1/admin/projects/{name}`.
@@ -47,7 +42,7 @@ impl Client {
         read_json(self.execute(call.with(write::plain(&json!(request)))).await?).await
     }
 
-    /// `POST /v1/admin/projects/{name}/settings`. Older servers don't have this route.
+    /// `POST /v1/admin/projects/{name}/settings`.
     pub async fn set_project_settings(
         &self,
         name: &str,
@@ -87,8 +82,7 @@ impl Client {
         read_json(self.execute(call.with(write::plain(&json!(request)))).await?).await
     }
 
-    /// Calls `handler` with the digest of the plan, before returning the dry run of a change to a project. Older servers
-    /// send none.
+    /// Calls `handler` with the digest of the plan, before returning the dry run of a change to a project.
     #[must_use]
     pub fn on_plan(self, handler: impl Fn(&str) + Send + Sync + 'static) -> Client {
         Client { on_plan: Some(Arc::new(handler)), ..self }

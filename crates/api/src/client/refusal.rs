@@ -3,8 +3,8 @@
 use reqwest::Response;
 use reqwest::header::CONTENT_TYPE;
 
-use super::{ClientError, X_REQUEST_ID, codes, header, read};
-use crate::error::{ERROR_CODE_HEADER, ErrorBody, ErrorList};
+use super::{ClientError, X_REQUEST_ID, header, read, uncoded};
+use crate::error::{ERROR_CODE_HEADER, ErrorBody, ErrorCode, ErrorList};
 
 /// The message if a response has none, as when the Vault-compatible API reports a missing record.
 pub const NO_REASON: &str = "no reason was given";
@@ -15,15 +15,14 @@ const REASON_CHARS_MAX: usize = 1_000;
 pub(super) async fn refusal(response: Response) -> ClientError {
     let status = response.status().as_u16();
     let request_id = header(&response, X_REQUEST_ID).map(str::to_owned);
-    if let (Some(request_id), Some(code)) = (&request_id, header(&response, ERROR_CODE_HEADER)) {
-        codes::record(request_id, code);
-    }
+    let sent = header(&response, ERROR_CODE_HEADER).map(ErrorCode::parse);
     let is_text =
         header(&response, CONTENT_TYPE.as_str()).is_some_and(|kind| kind.starts_with(TEXT_MEDIA_TYPE));
     let body = read(response).await.ok();
     let message = body.and_then(|bytes| reason(&bytes, is_text));
     let message = message.unwrap_or_else(|| NO_REASON.to_owned());
-    ClientError::Refused { status, message, request_id }
+    let code = sent.unwrap_or_else(|| uncoded::infer_code(status, &message));
+    ClientError::Refused { status, message, request_id, code }
 }
 
 /// Extracts the message from a JSON body, or from plain text as returned by `/readyz`.

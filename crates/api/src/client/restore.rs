@@ -1,14 +1,15 @@
-//! Client methods that restore a backup, or one secret from it, whether the backup is uploaded or on the server.
+//! Client methods that restore a backup, whether it is uploaded or in the server's destinations.
 
-use reqwest::Response;
+use reqwest::{Method, Response};
 
-use super::scheduled_backups::restore_request;
-use super::{Client, ClientError, RestoreOptions, Upload, read_json, restore_call, stream};
-use crate::backup::RestoreEffects;
+use super::retry::TimeoutClass;
+use super::{
+    ApiRequest, Client, ClientError, Path, RestoreOptions, RetryableRequest, Upload, read_json, stream,
+};
+use crate::backup::{RestorePlan, ScheduledBackups};
 
 /// Where the server gets a backup.
 #[derive(Clone, Copy)]
-#[non_exhaustive]
 pub enum BackupSource<'a> {
     /// Opens the backup again for each attempt to upload it.
     Upload(&'a (dyn Fn() -> Upload + Send + Sync)),
@@ -18,71 +19,56 @@ pub enum BackupSource<'a> {
 
 #[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
 impl Client {
-    /// Restores a backup and returns the IDs of the master keys that it needs.
-    pub async fn restore_from(
+    /// `GET /v1/backup/scheduled`.
+    pub async fn scheduled_backups(&self) -> Result<ScheduledBackups, ClientError> {
+        read_json(self.execute(ApiRequest::get(Path::new("/v1/backup/scheduled")).allow_long()).await?).await
+    }
+
+    /// `POST /v1/restore`. Returns the IDs of the master keys that the backup needs.
+    pub async fn restore(
         &self,
         source: BackupSource<'_>,
         options: &RestoreOptions,
     ) -> Result<Vec<String>, ClientError> {
-        Ok(stream::kms_key_ids(self.send_restore(source, &options.query(false), false).await?.headers()))
+        Ok(stream::kms_key_ids(self.send_restore(source, options, false).await?.headers()))
     }
 
-    /// Returns the changes that [`Client::restore_from`] would make, or the error with which it would fail.
-    pub async fn effects_of_restore_from(
+    /// `POST /v1/restore?dry_run=true`: the changes that a restore would make, or the error with which it would fail.
+    pub async fn plan_restore(
         &self,
         source: BackupSource<'_>,
         options: &RestoreOptions,
-    ) -> Result<RestoreEffects, ClientError> {
-        read_json(self.send_restore(source, &options.query(true), true).await?).await
-    }
-
-    /// Replaces one secret and its history with those in a backup, and returns the IDs of the backup's master keys.
-    ///
-    /// `options` must have neither `prefix` nor `revive_tokens`. A server of 0.7.0 or earlier restores nothing, and
-    /// refuses with [`ErrorCode::UnknownParameter`](crate::error::ErrorCode::UnknownParameter).
-    pub async fn restore_secret(
-        &self,
-        name: &str,
-        source: BackupSource<'_>,
-        options: &RestoreOptions,
-    ) -> Result<Vec<String>, ClientError> {
-        Ok(stream::kms_key_ids(self.send_secret_restore(name, source, options, false).await?.headers()))
-    }
-
-    /// Returns the changes that [`Client::restore_secret`] would make, or the error with which it would fail.
-    pub async fn effects_of_secret_restore(
-        &self,
-        name: &str,
-        source: BackupSource<'_>,
-        options: &RestoreOptions,
-    ) -> Result<RestoreEffects, ClientError> {
-        read_json(self.send_secret_restore(name, source, options, true).await?).await
-    }
-
-    async fn send_secret_restore(
-        &self,
-        name: &str,
-        source: BackupSource<'_>,
-        options: &RestoreOptions,
-        dry_run: bool,
-    ) -> Result<Response, ClientError> {
-        let at = self.locate(name).await?;
-        let mut query = options.query(dry_run);
-        query.push(("secret", at.name()));
-        at.client().send_restore(source, &query, dry_run).await
+    ) -> Result<RestorePlan, ClientError> {
+        read_json(self.send_restore(source, options, true).await?).await
     }
 
     async fn send_restore(
         &self,
         source: BackupSource<'_>,
-        query: &[(&str, &str)],
+        options: &RestoreOptions,
         dry_run: bool,
     ) -> Result<Response, ClientError> {
-        match source {
-            BackupSource::Upload(open) => {
-                self.send(&restore_call(query, dry_run, &stream::upload_body(open))).await
-            }
-            BackupSource::Scheduled(backup) => self.execute(restore_request(backup, query, dry_run)).await,
+        let at = self.locate(options.secret.as_deref().unwrap_or_default()).await?;
+        let mut query = options.query(dry_run);
+        if options.secret.is_some() {
+            query.push(("secret", at.name()));
         }
+        if let BackupSource::Scheduled(name) = source {
+            query.push(("scheduled", name));
+        }
+        let body = || match source {
+            BackupSource::Upload(open) => Some(stream::upload_body(open)),
+            BackupSource::Scheduled(_) => None,
+        };
+        let request = RetryableRequest {
+            method: Method::POST,
+            path: Path::new("/v1/restore").with(&query),
+            is_idempotent: dry_run,
+            keyed: None,
+            takes_consistency: false,
+            timeout_class: TimeoutClass::Upload,
+            body: &body,
+        };
+        at.client().send(&request).await
     }
 }

@@ -49,6 +49,8 @@ impl Download {
 pub struct RestoreOptions {
     /// Restores only secrets with this prefix.
     pub prefix: Option<String>,
+    /// Restores only the secret with this name or full path, with its history. Excludes `prefix` and `revive_tokens`.
+    pub secret: Option<String>,
     /// Reactivates tokens that were revoked after the backup.
     pub revive_tokens: bool,
     /// Restores values even if the KMS cannot decrypt them.
@@ -69,10 +71,8 @@ impl RestoreOptions {
     }
 }
 
-pub(super) fn upload_body<'a>(
-    open: &'a (dyn Fn() -> Upload + Send + Sync),
-) -> impl Fn() -> Option<(&'static str, Body)> + Send + Sync + 'a {
-    move || Some((BACKUP_MEDIA_TYPE, Body::wrap_stream(open())))
+pub(super) fn upload_body(open: &(dyn Fn() -> Upload + Send + Sync)) -> (&'static str, Body) {
+    (BACKUP_MEDIA_TYPE, Body::wrap_stream(open()))
 }
 
 pub(super) fn kms_key_ids(headers: &HeaderMap) -> Vec<String> {

@@ -1,4 +1,4 @@
-//! Recognizes refusals that carry no code: those of Vault, OpenBao, gateways and releases up to a866e8d.
+//! Recognizes refusals that carry no code: those of Vault, OpenBao, gateways and the client itself.
 //!
 //! No other client code may decide what to do from a refusal's message.
 
@@ -16,7 +16,6 @@ const PHRASES: &[(&str, ErrorCode)] = &[
     ("no handler for route", ErrorCode::MountNotFound),
     ("No secret engine mount", ErrorCode::MountNotFound),
     ("No auth engine", ErrorCode::MountNotFound),
-    ("no mount at", ErrorCode::MountNotFound),
     ("no matching mount", ErrorCode::MountNotFound),
     ("unsupported path", ErrorCode::UnsupportedPath),
     ("unknown role", ErrorCode::NotFound),
@@ -29,14 +28,10 @@ const PHRASES: &[(&str, ErrorCode)] = &[
     ("lease not found", ErrorCode::NotFound),
     ("username does not exist", ErrorCode::NotFound),
     ("failed to find accessor", ErrorCode::NotFound),
-    ("unknown query parameter", ErrorCode::UnknownParameter),
-    ("takes no query parameters", ErrorCode::UnknownParameter),
-    ("(cas_required)", ErrorCode::VersionRequired),
     ("check-and-set parameter required", ErrorCode::VersionRequired),
     ("check-and-set parameter did not match", ErrorCode::VersionMismatch),
     ("ttl is larger than maximum", ErrorCode::TtlTooLong),
     ("keys are already configured", ErrorCode::CaExists),
-    ("no key of this mount has signed", ErrorCode::ForeignCertificate),
 ];
 
 pub(super) fn infer_code(status: u16, message: &str) -> Option<ErrorCode> {
@@ -45,9 +40,8 @@ pub(super) fn infer_code(status: u16, message: &str) -> Option<ErrorCode> {
     match status {
         401 => Some(ErrorCode::InvalidToken),
         403 if message.ends_with("invalid token") => Some(ErrorCode::InvalidToken),
-        403 if message.contains("the token needs") => Some(ErrorCode::MissingPermission),
         403 => Some(ErrorCode::Denied),
-        404 if message == "no such mount" => Some(ErrorCode::MountNotFound),
+        // A vault that is too old to send codes, so that the CLI can say so.
         404 if message == "no such path" => Some(ErrorCode::UnsupportedPath),
         404 => by_phrase().or(Some(ErrorCode::NotFound)),
         // The whole message must match, because a database's error can contain the same words.
@@ -55,11 +49,7 @@ pub(super) fn infer_code(status: u16, message: &str) -> Option<ErrorCode> {
             Some(ErrorCode::NotFound)
         }
         400 | 500 => by_phrase(),
-        409 if message.contains("?force=true") => Some(ErrorCode::ForceRequired),
         409 => Some(ErrorCode::Conflict),
-        410 => Some(ErrorCode::CursorExpired),
-        412 if message.contains("If-Match") => Some(ErrorCode::VersionMismatch),
-        503 if message == "key management unavailable" => Some(ErrorCode::KmsUnavailable),
         _ => None,
     }
 }
@@ -74,7 +64,7 @@ impl ClientError {
     /// Whether this is the 404 of a gateway, such as Traefik, that has no route while the vault is stopped.
     #[must_use]
     pub fn is_gateway_not_found(&self) -> bool {
-        let ClientError::Refused { status: 404, message, request_id: None } = self else { return false };
+        let ClientError::Refused { status: 404, message, request_id: None, .. } = self else { return false };
         message == NO_REASON || message.starts_with("404 ")
     }
 

@@ -1,7 +1,5 @@
 //! Serializes request bodies. Secrets are written to preallocated buffers that are wiped on drop.
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
@@ -10,26 +8,14 @@ use zeroize::Zeroizing;
 
 use super::{ClientError, Credentials, SignOn, path};
 use crate::access::{ChangePasswordRequest, SetupRequest};
-use crate::history::{Material, PutOptions, SecretMaterial};
-use crate::notifications::DestinationBody;
+use crate::material::JsonText;
+use crate::notifications::DestinationRequest;
 use crate::projects::PutProjectRequest;
-use crate::secrets::{CreateSecretRequest, Format, Kind, UpdateSecretRequest, VerifyRequest, escaped_bytes};
+use crate::secrets::{CreateSecretRequest, UpdateSecretRequest, VerifyRequest, escaped_bytes};
 use crate::text::SecretText;
-use crate::time::rfc3339;
 
 /// Extra capacity for field names and punctuation.
 const OVERHEAD_BYTES: usize = 4_096;
-/// The field names of [`PutOptions`].
-const PUT_OPTIONS: [&str; 7] = [
-    "kind",
-    "rotation_interval_secs",
-    "description",
-    "versions_max",
-    "custom_metadata",
-    "merge_metadata",
-    "expires",
-];
-
 /// The fields of a JSON body.
 #[derive(Default)]
 struct Fields<'a>(Vec<(&'a str, Field<'a>)>);
@@ -52,39 +38,13 @@ impl<'a> Fields<'a> {
         self
     }
 
-    fn secret_json(mut self, name: &'static str, value: &'a RawValue) -> Fields<'a> {
-        self.0.push((name, Field::SecretJson(value)));
-        self
-    }
-
-    /// Adds the fields of serialized [`PutOptions`].
-    fn put_options(mut self, object: Value) -> Fields<'a> {
-        if let Value::Object(fields) = object {
-            self.0.extend(fields.into_iter().filter_map(|(name, value)| {
-                let name = PUT_OPTIONS.iter().find(|known| **known == name)?;
-                Some((*name, Field::Plain(value)))
-            }));
-        }
-        self
-    }
-
-    /// Adds the fields for a secret value.
-    fn material(self, material: &'a Material, base64: &'a SecretText) -> Result<Fields<'a>, ClientError> {
-        Ok(match material {
-            Material::Text(value) => self.secret("value", Some(value)),
-            Material::Bytes(_) => self.secret("value_base64", Some(base64)),
-            Material::UserPass { username, password } => {
-                self.secret("username", Some(username)).secret("password", Some(password))
-            }
-            Material::Map(json) => {
-                let object = serde_json::from_str::<&RawValue>(json.expose()).ok();
-                let object = object.filter(|object| object.get().starts_with('{'));
-                self.secret_json(
-                    "data",
-                    object.ok_or_else(|| path::invalid("data", "must be a JSON object"))?,
-                )
-            }
-        })
+    fn data(mut self, json: Option<&'a JsonText>) -> Result<Fields<'a>, ClientError> {
+        let Some(json) = json else { return Ok(self) };
+        let object = serde_json::from_str::<&RawValue>(json.expose()).ok();
+        let object = object.filter(|object| object.get().starts_with('{'));
+        let object = object.ok_or_else(|| path::invalid("data", "must be a JSON object"))?;
+        self.0.push(("data", Field::SecretJson(object)));
+        Ok(self)
     }
 
     fn into_bytes(self) -> Zeroizing<Vec<u8>> {
@@ -115,104 +75,55 @@ impl Serialize for Fields<'_> {
     }
 }
 
+/// `Some(None)` becomes `null`, which clears a setting.
 fn json<T: Serialize>(value: Option<&T>) -> Option<Value> {
     serde_json::to_value(value?).ok()
 }
 
-/// `Some(None)` becomes `null`, which clears the setting.
-fn setting<T: Serialize>(value: Option<&Option<T>>) -> Option<Value> {
-    serde_json::to_value(value?).ok()
-}
-
-pub(super) fn create_secret(name: &str, request: &CreateSecretRequest) -> Zeroizing<Vec<u8>> {
-    Fields::default()
+pub(super) fn create_secret(
+    name: &str,
+    request: &CreateSecretRequest,
+) -> Result<Zeroizing<Vec<u8>>, ClientError> {
+    Ok(Fields::default()
         .plain("name", Some(name))
         .plain("kind", json(Some(&request.kind)))
         .secret("value", request.value.as_ref())
+        .secret("value_base64", request.value_base64.as_ref())
+        .data(request.data.as_ref())?
         .secret("username", request.username.as_ref())
         .secret("password", request.password.as_ref())
         .plain("description", request.description.as_deref())
         .plain("rotation_interval_secs", request.rotation_interval_secs)
         .plain("grace_period_secs", request.grace_period_secs)
+        .plain("versions_max", json(request.versions_max.as_ref()))
+        .plain("custom_metadata", json(request.custom_metadata.as_ref()))
         .plain("target", json(request.target.as_ref()))
         .plain("generator", json(request.generator.as_ref()))
-        .into_bytes()
+        .into_bytes())
 }
 
-pub(super) fn update_secret(request: &UpdateSecretRequest) -> Zeroizing<Vec<u8>> {
-    Fields::default()
+pub(super) fn update_secret(request: &UpdateSecretRequest) -> Result<Zeroizing<Vec<u8>>, ClientError> {
+    Ok(Fields::default()
+        .plain("kind", json(request.kind.as_ref()))
         .secret("value", request.value.as_ref())
+        .secret("value_base64", request.value_base64.as_ref())
+        .data(request.data.as_ref())?
         .secret("username", request.username.as_ref())
         .secret("password", request.password.as_ref())
         .plain("description", request.description.as_deref())
         .plain("rotation_interval_secs", request.rotation_interval_secs)
         .plain("grace_period_secs", request.grace_period_secs)
-        .plain("target", setting(request.target.as_ref()))
-        .plain("generator", setting(request.generator.as_ref()))
-        .into_bytes()
+        .plain("versions_max", json(request.versions_max.as_ref()))
+        .plain("custom_metadata", json(request.custom_metadata.as_ref()))
+        .plain("target", json(request.target.as_ref()))
+        .plain("generator", json(request.generator.as_ref()))
+        .plain("expires", json(request.expires.as_ref()))
+        .plain("merge_metadata", json(request.merge_metadata.as_ref()))
+        .into_bytes())
 }
 
 pub(super) fn verify(request: &VerifyRequest) -> Zeroizing<Vec<u8>> {
     Fields::default().secret("value", Some(&request.value)).into_bytes()
-}
-
-pub(super) fn create_material(
-    name: &str,
-    material: &Material,
-    options: &PutOptions,
-) -> Result<Zeroizing<Vec<u8>>, ClientError> {
-    let base64 = base64(material);
-    let fields = Fields::default().plain("name", Some(name)).plain("kind", json(Some(&Kind::Manual)));
-    Ok(fields.material(material, &base64)?.put_options(json!(options)).into_bytes())
-}
-
-pub(super) fn update_material(
-    material: Option<&Material>,
-    options: &PutOptions,
-) -> Result<Zeroizing<Vec<u8>>, ClientError> {
-    let base64 = material.map(base64);
-    let fields = match material.zip(base64.as_ref()) {
-        Some((material, base64)) => Fields::default().material(material, base64)?,
-        None => Fields::default(),
-    };
-    Ok(fields.put_options(json!(options)).into_bytes())
-}
-
-/// Uses the API's response format: maps also appear as text in `value`, and binary data as base64.
-pub(super) fn secret_response(secret: &SecretMaterial) -> Zeroizing<Vec<u8>> {
-    let base64 = base64(&secret.material);
-    let format = match &secret.material {
-        Material::UserPass { .. } => Format::UserPass,
-        _ => Format::Opaque,
-    };
-    let fields = Fields::default()
-        .plain("name", Some(secret.name.as_str()))
-        .plain("kind", json(Some(&secret.kind)))
-        .plain("format", json(Some(&format)))
-        .plain("version", Some(secret.version));
-    let fields = match &secret.material {
-        Material::Text(value) => fields.secret("value", Some(value)),
-        Material::Bytes(_) => fields.secret("value", Some(&base64)).plain("encoding", Some("base64")),
-        Material::UserPass { username, password } => {
-            fields.secret("username", Some(username)).secret("password", Some(password))
-        }
-        Material::Map(map) => {
-            let fields = fields.secret("value", Some(map));
-            match serde_json::from_str(map.expose()) {
-                Ok(data) => fields.secret_json("data", data),
-                Err(_) => fields,
-            }
-        }
-    };
-    fields.plain("created_at", Some(rfc3339(secret.created_at))).into_bytes()
-}
-
-/// Encodes a binary value. Returns an empty string for other formats.
-fn base64(material: &Material) -> SecretText {
-    SecretText::new(Zeroizing::new(match material {
-        Material::Bytes(bytes) => STANDARD.encode(bytes),
-        _ => String::new(),
-    }))
 }
 
 pub(super) fn login(credentials: &Credentials) -> Zeroizing<Vec<u8>> {
@@ -248,7 +159,7 @@ pub(super) fn change_password(request: &ChangePasswordRequest) -> Zeroizing<Vec<
         .into_bytes()
 }
 
-pub(super) fn destination(request: &DestinationBody) -> Zeroizing<Vec<u8>> {
+pub(super) fn destination(request: &DestinationRequest) -> Zeroizing<Vec<u8>> {
     Fields::default()
         .plain("format", request.format.as_deref())
         .plain("problems", request.problems)
@@ -323,6 +234,7 @@ pub(super) fn plain(value: &Value) -> Zeroizing<Vec<u8>> {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
+    use crate::history::{Material, SecretMaterial};
     use crate::json;
     use crate::secrets::Kind;
 
@@ -333,36 +245,28 @@ mod tests {
     #[test]
     fn requests_round_trip() {
         let value = "line\n\"quoted\" \u{1} é";
-        let written = create_secret(
-            "shop/db",
-            &CreateSecretRequest {
-                name: "shop/db".to_owned(),
-                kind: Kind::Automatic,
-                value: None,
-                username: secret("app"),
-                password: secret(value),
-                description: Some("d".to_owned()),
-                rotation_interval_secs: Some(60),
-                grace_period_secs: None,
-                target: None,
-                generator: None,
-            },
-        );
+        let request = UpdateSecretRequest {
+            kind: Some(Kind::Automatic),
+            username: secret("app"),
+            password: secret(value),
+            rotation_interval_secs: Some(60),
+            ..UpdateSecretRequest::default()
+        };
+        let written = create_secret("shop/db", &request.into_create("shop/db")).unwrap();
         let read: CreateSecretRequest = json::parse(&written).unwrap();
         assert_eq!((read.name.as_str(), read.kind), ("shop/db", Kind::Automatic));
         assert_eq!(read.password.unwrap().expose(), value);
         assert_eq!((read.rotation_interval_secs, read.grace_period_secs), (Some(60), None));
         let request = UpdateSecretRequest {
             value: secret("v"),
-            username: None,
-            password: None,
-            description: None,
-            rotation_interval_secs: None,
             grace_period_secs: Some(0),
             target: Some(None),
-            generator: None,
+            ..UpdateSecretRequest::default()
         };
-        assert_eq!(*update_secret(&request), br#"{"value":"v","grace_period_secs":0,"target":null}"#);
+        assert_eq!(
+            *update_secret(&request).unwrap(),
+            br#"{"value":"v","grace_period_secs":0,"target":null}"#
+        );
     }
 
     /// Regression test: maps lacked `data`, and binary values lacked `encoding`.
@@ -372,7 +276,7 @@ mod tests {
             let created_at = hyperion_vault_core::time::Timestamp::from_unix_ms(0);
             let name = "a".to_owned();
             let secret = SecretMaterial::new(name, Kind::Manual, 1, material, created_at);
-            serde_json::from_slice::<Value>(&secret_response(&secret)).unwrap()
+            serde_json::from_slice::<Value>(&secret.to_json().unwrap()).unwrap()
         };
         let map = written(Material::Map(secret(r#"{"PORT": 5432}"#).unwrap()));
         assert_eq!((&map["data"]["PORT"], &map["value"]), (&json!(5432), &json!(r#"{"PORT": 5432}"#)));

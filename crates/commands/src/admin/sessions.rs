@@ -1,14 +1,10 @@
 //! `hyperion-vault session` and `share`: lists and revokes what logins and one-time shares have left behind.
 
 use clap::{Args, Subcommand};
-use hyperion_vault_api::access::ListedShare;
-use hyperion_vault_api::client::{Client, ClientError};
-use hyperion_vault_api::tokens::GivenTokenInfo;
 
 use super::{Confirmation, say};
 use crate::failure::with_hint;
 use crate::grants::service_tokens_table;
-use crate::http_status::INVALID;
 use crate::output::{self, Format, table, whole_secs};
 use crate::remote::{Remote, block_on};
 
@@ -52,25 +48,12 @@ fn parse_accessor(text: &str) -> Result<String, &'static str> {
     accessor.map(|accessor| accessor.to_string()).ok_or("must be 32 hexadecimal digits")
 }
 
-async fn sessions_of(client: &Client, who: Option<&str>) -> Result<Vec<GivenTokenInfo>, ClientError> {
-    let Some(who) = who.map(str::to_lowercase) else { return client.list_given_tokens().await };
-    match client.find_given_tokens(&who).await {
-        // An older server cannot search.
-        Err(error) if error.status() == Some(INVALID) => {
-            let mut sessions = client.list_given_tokens().await?;
-            sessions.retain(|session| session.identity.to_lowercase().contains(&who));
-            Ok(sessions)
-        }
-        found => found,
-    }
-}
-
 pub(super) fn run_session(args: &SessionArgs) -> anyhow::Result<()> {
     let client = args.remote.client()?;
     block_on(async {
         match &args.command {
             SessionCommand::List { who, format } => {
-                let sessions = sessions_of(&client, who.as_deref()).await.map_err(with_hint)?;
+                let sessions = client.list_given_tokens(who.as_deref()).await.map_err(with_hint)?;
                 output::print(format, &sessions, |sessions| service_tokens_table(sessions))
             }
             SessionCommand::Revoke { accessor, confirmation } => {
@@ -118,22 +101,20 @@ pub(super) fn run_share(args: &ShareArgs) -> anyhow::Result<()> {
     let client = args.remote.client()?;
     block_on(async {
         match &args.command {
-            ShareCommand::List { format } => output::print(
-                format,
-                &client.list_shares_with_secrets().await.map_err(with_hint)?,
-                |shares| {
-                    let rows = shares.iter().map(|ListedShare { share, secret, .. }| {
+            ShareCommand::List { format } => {
+                output::print(format, &client.list_shares().await.map_err(with_hint)?, |shares| {
+                    let rows = shares.iter().map(|share| {
                         [
                             share.id.clone(),
                             share.created_by.clone(),
                             whole_secs(&share.created_at),
                             whole_secs(&share.expires_at),
-                            output::or_dash(secret.as_ref()),
+                            output::or_dash(share.secret.as_ref()),
                         ]
                     });
                     table(["ID", "CREATED BY", "CREATED", "EXPIRES", "SECRET"], rows)
-                },
-            ),
+                })
+            }
             ShareCommand::Revoke { id, confirmation } => {
                 confirmation.require("The share will be revoked.", "revoke")?;
                 client.revoke_share(id).await.map_err(with_hint)?;

@@ -24,7 +24,7 @@ const OVERDUE_DELAY: Duration = Duration::from_secs(5);
 /// Returns the response as a login if it has a username and a password, and as a map otherwise. Also returns the time
 /// after which it will have changed, which is [`Duration::MAX`] if that is unknown.
 pub(super) async fn read(at: &Located) -> Result<(SecretMaterial, Duration), ClientError> {
-    check_route(at).map_err(|message| ClientError::Refused { status: INVALID, message, request_id: None })?;
+    check_route(at).map_err(|message| ClientError::refused(INVALID, message))?;
     let (material, ttl_secs) = parse(&at.read_route().await?).ok_or(ClientError::Unreadable)?;
     let changes_after = match ttl_secs {
         Some(0) => OVERDUE_DELAY,

@@ -6,9 +6,8 @@ use hyperion_vault_api::client::Client;
 use super::token_argument::{TokenArgument, with_value_hint};
 use super::{ADMIN_RECOVERY_HINT, RevokeToken, is_last_admin};
 use crate::confirm::confirm;
-use crate::failure::with_hint;
+use crate::failure::{with_hint, with_upgrade_hint};
 use crate::output::{line, report_error};
-use crate::project::explain;
 
 const NOT_REVOKED: &str = "nothing was revoked";
 
@@ -40,14 +39,14 @@ pub(super) async fn in_project(client: &Client, project: &str, args: &RevokeToke
     match TokenArgument::read(args.name.as_deref())? {
         TokenArgument::Name(name) => {
             confirm(args.yes, &format!("The token or CI login {name} of {project} will be revoked."), &name)?;
-            explain(client, client.revoke_project_credential(project, &name).await).await?;
+            client.revoke_project_credential(project, &name).await.map_err(with_upgrade_hint)?;
             line(&format!("revoked {name} in {project}"))
         }
         TokenArgument::Value(value) => {
             confirm(args.yes, &format!("This token of {project} will be revoked."), project)?;
             let revoked = client.revoke_project_credential(project, value.expose()).await;
             let is_refused = revoked.as_ref().is_err_and(|error| matches!(error.status(), Some(400..500)));
-            let revoked = explain(client, revoked).await;
+            let revoked = revoked.map_err(with_upgrade_hint);
             if is_refused {
                 revoked.context(NOT_REVOKED)?
             } else {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use clap::{ArgGroup, Args};
-use hyperion_vault_api::row_keys::RowKeys;
+use hyperion_vault_api::row_keys::{ReplaceKeyRequest, RowKeys};
 
 use crate::failure::with_hint;
 use crate::output::{self, Format, printable};
@@ -59,12 +59,12 @@ pub fn replace(args: &ReplaceKeyArgs) -> anyhow::Result<()> {
     let path = args.path.as_deref().map(|path| path.trim_matches('/'));
     crate::token_renewer::renew_until_exit(&args.remote)?;
     let keys = block_on(async {
-        let started = match path {
-            Some(path) => client.replace_mount_key(path).await,
-            None if args.branch => client.replace_branch_key().await,
-            None => client.replace_integrity_key().await,
+        let request = ReplaceKeyRequest {
+            integrity_key: path.is_none() && !args.branch,
+            mount: path.map(str::to_owned),
+            branch_key: path.is_none() && args.branch,
         };
-        let started = started.map_err(with_hint)?;
+        let started = client.replace_key(&request).await.map_err(with_hint)?;
         if args.no_wait {
             return Ok(started);
         }

@@ -135,9 +135,9 @@ impl Failure {
                     second.message()
                 );
                 match (first, second) {
-                    (Failure::Vault(ClientError::Refused { status, request_id, .. }), _)
-                    | (_, Failure::Vault(ClientError::Refused { status, request_id, .. })) => {
-                        Failure::Vault(ClientError::Refused { status, message, request_id })
+                    (Failure::Vault(ClientError::Refused { status, request_id, code, .. }), _)
+                    | (_, Failure::Vault(ClientError::Refused { status, request_id, code, .. })) => {
+                        Failure::Vault(ClientError::Refused { status, message, request_id, code })
                     }
                     _ => Failure::Setup(message),
                 }
@@ -170,11 +170,7 @@ impl LoginSource for AwsLogin {
                 // Unlike a refusal, this lets `run` use its cache.
                 Err(Failure::Credentials(
                     error @ (CredentialError::Unavailable(_) | CredentialError::NoMetadataService(_)),
-                )) => Ok(Err(ClientError::Refused {
-                    status: UNAVAILABLE,
-                    message: error.to_string(),
-                    request_id: None,
-                })),
+                )) => Ok(Err(ClientError::refused(UNAVAILABLE, error.to_string()))),
                 Err(other) => Err(other.message()),
             }
         })

@@ -7,8 +7,8 @@ use clap::Args;
 use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::projects::ProjectChange;
 
-use super::older_servers::explain;
 use crate::confirm::confirm;
+use crate::failure::with_upgrade_hint;
 use crate::output::{self, Format, printable, report_error};
 
 #[derive(Args)]
@@ -36,16 +36,16 @@ impl ChangeOptions {
         let mut sender = client.clone();
         if let Some(word) = word.filter(|_| !self.yes && !self.dry_run) {
             let (previewer, digest) = keeping_plan(client);
-            let preview = explain(client, send(&previewer, true).await).await?;
+            let preview = send(&previewer, true).await.map_err(with_upgrade_hint)?;
             preview.steps.iter().for_each(|step| report_error(&printable(&format!("will {step}"))));
             shown = warnings(&preview);
             shown.iter().for_each(|warning| report_error(warning));
             confirm(preview.steps.is_empty(), "These changes will be made.", &printable(word))?;
             match digest.get() {
                 Some(digest) => sender = sender.confirming_plan(digest.clone()),
-                // An older server cannot check the plan itself.
+                // The deletion of a preview has no digest.
                 None => {
-                    let again = explain(client, send(client, true).await).await?;
+                    let again = send(client, true).await.map_err(with_upgrade_hint)?;
                     ensure!(
                         again.steps == preview.steps && again.warnings == preview.warnings,
                         "the plan has changed since it was shown, so nothing was changed; start again to see the new plan"
@@ -53,7 +53,7 @@ impl ChangeOptions {
                 }
             }
         }
-        let change = explain(client, send(&sender, self.dry_run).await).await?;
+        let change = send(&sender, self.dry_run).await.map_err(with_upgrade_hint)?;
         report_new_warnings(&change, &shown);
         self.print(&change)?;
         Ok(!self.dry_run)

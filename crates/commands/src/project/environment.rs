@@ -3,6 +3,7 @@
 use anyhow::{Context, bail};
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::history::{Material, SecretMaterial};
+use hyperion_vault_api::secrets::UpdateSecretRequest;
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_formats::{Entries, OutputFormat, read_map, write};
@@ -39,13 +40,9 @@ impl Environment {
         format!("{}/{}", self.project, self.name)
     }
 
-    pub(super) fn role(&self) -> String {
-        self.map().replace('/', "-")
-    }
-
     /// Returns `None` if the environment does not exist.
     pub(super) async fn read(&self, client: &Client) -> anyhow::Result<Option<Entries>> {
-        match client.read_material(&self.map(), None).await {
+        match client.read_secret(&self.map(), None).await {
             Ok(secret) => entries_of(&secret).map(Some),
             Err(error) if error.status() == Some(NOT_FOUND) => Ok(None),
             Err(error) => Err(with_hint(error).context(self.map())),
@@ -90,8 +87,10 @@ impl Stored {
         sources: &[&str],
     ) -> anyhow::Result<u64> {
         let name = self.name();
-        let material = material_of(entries)?;
-        match client.if_unchanged(&self.secret).update_material_from(sources, name, &material).await {
+        let sources = sources.iter().map(|source| (*source).to_owned()).collect();
+        let request = UpdateSecretRequest { sources, ..UpdateSecretRequest::default() }
+            .with_value(&material_of(entries)?);
+        match client.if_unchanged(&self.secret).update_secret(name, &request).await {
             Ok(changed) => Ok(changed.version),
             Err(error) if error.status() == Some(PRECONDITION_FAILED) => {
                 bail!("{name} changed in the meantime and was not overwritten; rerun the command")
@@ -104,12 +103,12 @@ impl Stored {
 /// Returns the environments of a project that the token can see.
 pub(super) async fn list_names(client: &Client, project: &str) -> anyhow::Result<Vec<String>> {
     let folder = format!("{project}/");
-    let listed = match client.list_secrets(&folder).await {
+    let listed = match client.list_secrets(&folder, "").await {
         Ok(listed) => listed,
         // An owner may have no rule in the project's mount yet, and then sees none of its secrets.
         Err(error)
             if error.status() == Some(DENIED)
-                && client.read_project(project).await.is_ok_and(|found| found.can_manage) =>
+                && client.read_project(project).await.is_ok_and(|found| found.project.can_manage) =>
         {
             return Ok(Vec::new());
         }

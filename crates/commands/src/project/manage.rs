@@ -16,14 +16,13 @@ use hyperion_vault_api::temporary::TemporaryAccessRequest;
 use super::change::ChangeOptions;
 use super::layers::{LayerArgs, ShareArgs};
 use super::notify::NotifyArgs;
-use super::older_servers::explain;
 use super::renames::{Renamed, update_file};
 use super::requests::RequestsArgs;
 use super::scope::{IN_PROJECT, Levels};
 use super::{Project, overview, parse_environment, temporary};
 use crate::admin::access::kept::{EndKept, Loss, Lost};
 use crate::duration::parse_secs;
-use crate::failure::{report_notice, with_hint};
+use crate::failure::{report_notice, with_hint, with_upgrade_hint};
 use crate::output::{self, Format, printable};
 use crate::remote::{MountRemote, block_on};
 
@@ -311,7 +310,7 @@ async fn set_lasting(client: &Client, args: &Grant, request: &SetAccessRequest) 
         flag.store(true, Ordering::Relaxed);
         report_notice(notice);
     });
-    explain(client, client.set_project_access(&args.name, request).await).await?;
+    client.set_project_access(&args.name, request).await.map_err(with_upgrade_hint)?;
     output::print(&args.format, request, |request| {
         let lines = request.access.iter().map(|(environment, level)| {
             printable(&format!("set the access of {} to {}/{environment}: {level}", request.name, args.name))

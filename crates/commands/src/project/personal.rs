@@ -157,15 +157,14 @@ impl Project {
         if !client.has_credentials() {
             return self.identify_without_token(client).await;
         }
-        let (mut names, ids) =
-            match tokio::time::timeout(ASK_TIMEOUT, client.read_project_details(name)).await {
-                Ok(Ok(details)) => (
-                    Vec::from_iter(details.project.environments.into_iter().map(|it| it.name)),
-                    details.environment_ids,
-                ),
-                Ok(Err(error)) if error.status() == Some(NOT_FOUND) => (Vec::new(), Ids::new()),
-                Ok(Err(_)) | Err(_) => return Ok(()),
-            };
+        let (mut names, ids) = match tokio::time::timeout(ASK_TIMEOUT, client.read_project(name)).await {
+            Ok(Ok(details)) => (
+                Vec::from_iter(details.project.environments.into_iter().map(|it| it.name)),
+                details.environment_ids,
+            ),
+            Ok(Err(error)) if error.status() == Some(NOT_FOUND) => (Vec::new(), Ids::new()),
+            Ok(Err(_)) | Err(_) => return Ok(()),
+        };
         self.remember(&ids)?;
         names.extend(self.environment.clone().filter(|chosen| !names.contains(chosen)));
         let environments = names.iter().map(|it| Environment::new(name, it));
@@ -184,7 +183,7 @@ impl Project {
         let reader =
             client.clone().on_environment(move |record: Result<_, ClientError>| *slot.lock() = record.ok());
         if !matches!(
-            tokio::time::timeout(ASK_TIMEOUT, reader.read_material(&environment.map(), None)).await,
+            tokio::time::timeout(ASK_TIMEOUT, reader.read_secret(&environment.map(), None)).await,
             Ok(Ok(_))
         ) {
             return Ok(());

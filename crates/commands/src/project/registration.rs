@@ -6,39 +6,25 @@ use hyperion_vault_api::client::Client;
 use hyperion_vault_api::projects::{EnvironmentRequest, PutProjectRequest};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::full_path::FullPath;
-use hyperion_vault_core::project::are_nested;
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_formats::{Entries, OutputFormat, write};
 
 use super::change::{keeping_plan, report_new_warnings};
 use super::environment::Environment;
-use super::older_servers::{Sequence, lacks_projects};
-use crate::failure::with_hint;
-use crate::http_status::{CONFLICT, DENIED};
-use crate::output::{printable, report_error};
-
-/// Something that the user should know before the change.
-pub(super) enum Remark {
-    Warning(String),
-    Note(String),
-}
+use crate::failure::{with_hint, with_upgrade_hint};
+use crate::http_status::DENIED;
+use crate::output::printable;
 
 /// A change that has been previewed.
 pub(super) struct Registration {
     project: String,
-    method: Method,
+    request: PutProjectRequest,
+    /// Whether the caller is an admin or an owner. Anyone else may only use environments that exist.
+    can_manage: bool,
     steps: Vec<String>,
-    remarks: Vec<Remark>,
+    warnings: Vec<String>,
     /// The digest of the plan, if a person sees it before it is carried out.
     plan: Option<String>,
-}
-
-enum Method {
-    OneCall(PutProjectRequest),
-    /// The server has no projects, or the folder cannot become one.
-    Unregistered(Sequence),
-    /// The caller is no owner, but their roles may let them create the maps as ordinary secrets.
-    MapsOnly(Sequence),
 }
 
 impl Registration {
@@ -66,37 +52,21 @@ impl Registration {
         let (previewer, digest) = keeping_plan(client);
         let previewed = previewer.put_project(project, &request).await;
         request.dry_run = false;
-        let planned = previewed.as_ref().map(|preview| preview.steps.clone()).unwrap_or_default();
-        let (remarks, method) = match previewed {
-            Ok(preview) => {
-                (preview.warnings.into_iter().map(Remark::Warning).collect(), Method::OneCall(request))
-            }
-            Err(error) if lacks_projects(client, &error).await => {
-                let mut sequence = Sequence::plan(client, project, &request).await?;
-                (sequence.plan_roles(client).await?, Method::Unregistered(sequence))
-            }
+        let creates = request.environments.iter().any(|each| each.variables.is_some() || each.from.is_some());
+        let can_manage = previewed.is_ok();
+        let (steps, warnings) = match previewed {
+            Ok(preview) => (preview.steps, preview.warnings),
+            Err(error) if error.status() == Some(DENIED) && !creates => (Vec::new(), Vec::new()),
             Err(error) if error.status() == Some(DENIED) => {
-                (Vec::new(), Method::MapsOnly(Sequence::plan(client, project, &request).await?))
+                return Err(with_hint(error).context(printable(&format!(
+                    "only an admin or an owner of {project} can create its environments, so nothing was changed"
+                ))));
             }
-            // Projects cannot overlap, but nested folders must keep working.
-            Err(error) if error.status() == Some(CONFLICT) => {
-                let other = overlapping(client, project).await?.ok_or_else(|| with_hint(error))?;
-                let mut sequence = Sequence::plan(client, project, &request).await?;
-                let mut remarks = sequence.plan_roles(client).await?;
-                remarks.push(Remark::Warning(format!(
-                    "{project} overlaps the project {other}, so it gets no owners; those of {other} control \
-                     everything below {other}/"
-                )));
-                (remarks, Method::Unregistered(sequence))
-            }
-            Err(error) => return Err(with_hint(error)),
+            Err(error) => return Err(with_upgrade_hint(error)),
         };
-        let steps = match &method {
-            Method::OneCall(_) => planned,
-            Method::Unregistered(sequence) | Method::MapsOnly(sequence) => sequence.planned(),
-        };
+        let warnings = warnings.iter().map(|warning| printable(warning)).collect();
         let plan = digest.get().filter(|_| io::stdin().is_terminal()).cloned();
-        Ok(Registration { project: project.to_owned(), method, steps, remarks, plan })
+        Ok(Registration { project: project.to_owned(), request, can_manage, steps, warnings, plan })
     }
 
     /// Returns what [`Registration::apply`] would do.
@@ -104,70 +74,40 @@ impl Registration {
         &self.steps
     }
 
-    /// Returns the remarks as lines for a terminal.
+    /// Returns the warnings as lines for a terminal.
     pub(super) fn remark_lines(&self) -> Vec<String> {
-        let lines = self.remarks.iter().map(|remark| match remark {
-            Remark::Warning(text) => format!("warning: {text}"),
-            Remark::Note(text) => format!("note: {text}"),
-        });
-        lines.map(|line| printable(&line)).collect()
+        self.warnings.iter().map(|warning| format!("warning: {warning}")).collect()
     }
 
-    /// Returns the remarks for a list of warnings, in which only a note needs a label.
     pub(super) fn warnings(&self) -> Vec<String> {
-        let warnings = self.remarks.iter().map(|remark| match remark {
-            Remark::Warning(text) => printable(text),
-            Remark::Note(text) => printable(&format!("note: {text}")),
-        });
-        warnings.collect()
+        self.warnings.clone()
     }
 
     /// Returns the `user invite` command that gives access to an environment, if the caller can give it.
     pub(super) fn invite_command(&self, client: &Client, environment: &Environment) -> Option<ShellCommand> {
-        let invite = ShellCommand::new("user invite NAME");
-        match self.method {
-            Method::OneCall(_) => Some(
-                invite
-                    .option("--in", FullPath::of(client.mount(), &self.project))
-                    .option("--write", &environment.name),
-            ),
-            Method::Unregistered(_) => Some(invite.option("--role", environment.role())),
-            Method::MapsOnly(_) => None,
-        }
+        self.can_manage.then(|| {
+            ShellCommand::new("user invite NAME")
+                .option("--in", FullPath::of(client.mount(), &self.project))
+                .option("--write", &environment.name)
+        })
     }
 
-    /// Adds the lines to print to `steps`, even if it fails halfway.
-    pub(super) async fn apply(&self, client: &Client, steps: &mut Vec<String>) -> anyhow::Result<()> {
-        let project = &self.project;
-        match &self.method {
-            Method::OneCall(request) => {
-                let client = self
-                    .plan
-                    .clone()
-                    .map_or_else(|| client.clone(), |plan| client.clone().confirming_plan(plan));
-                let change = client.put_project(project, request).await.map_err(with_hint)?;
-                report_new_warnings(&change, &self.remark_lines());
-                let existing =
-                    request.environments.iter().map(|each| format!("{project}/{} already exists", each.name));
-                steps.extend(existing.filter(|_| change.steps.is_empty()));
-                steps.extend(change.steps);
-                Ok(())
-            }
-            Method::Unregistered(sequence) => sequence.apply(client, steps).await,
-            Method::MapsOnly(sequence) => {
-                sequence.apply(client, steps).await?;
-                let command =
-                    ShellCommand::new("project create").arg(format_args!("/{}/{project}", client.mount()));
-                report_error(&format!("warning: only an admin or an owner can create the roles: {command}"));
-                Ok(())
+    /// Returns the lines to print.
+    pub(super) async fn apply(&self, client: &Client) -> anyhow::Result<Vec<String>> {
+        let Registration { project, request, .. } = self;
+        if self.can_manage {
+            let client =
+                self.plan.clone().map_or_else(|| client.clone(), |plan| client.clone().confirming_plan(plan));
+            let change = client.put_project(project, request).await.map_err(with_hint)?;
+            report_new_warnings(&change, &self.remark_lines());
+            if !change.steps.is_empty() {
+                return Ok(change.steps);
             }
         }
+        Ok(request
+            .environments
+            .iter()
+            .map(|each| format!("{project}/{} already exists", each.name))
+            .collect())
     }
-}
-
-/// Returns a project that contains `folder` or lies inside it.
-async fn overlapping(client: &Client, folder: &str) -> anyhow::Result<Option<String>> {
-    let projects = client.list_projects().await.map_err(with_hint)?;
-    let mut names = projects.into_iter().filter(|each| each.mount == client.mount()).map(|each| each.name);
-    Ok(names.find(|name| are_nested(name, folder)))
 }

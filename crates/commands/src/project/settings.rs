@@ -6,7 +6,7 @@ use hyperion_vault_api::projects::ProjectSettingsRequest;
 use hyperion_vault_core::shell::ShellCommand;
 
 use super::Project;
-use super::older_servers::explain;
+use crate::failure::with_upgrade_hint;
 use crate::output::{printable, report_error};
 
 #[derive(Clone, Copy)]
@@ -49,7 +49,7 @@ impl Setting {
 pub(super) async fn record_expansion(client: &Client, file: &Project) -> Vec<String> {
     let Some(name) = &file.name else { return Vec::new() };
     let request = ProjectSettingsRequest { expand: Some(true), mask: None, dry_run: false };
-    match explain(client, client.set_project_settings(name, &request).await).await {
+    match client.set_project_settings(name, &request).await.map_err(with_upgrade_hint) {
         Ok(change) => change.steps,
         Err(error) => {
             report_error(&printable(&format!(

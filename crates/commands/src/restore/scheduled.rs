@@ -2,9 +2,9 @@
 
 use anyhow::bail;
 use hyperion_vault_api::backup::{ScheduledBackupInfo, ScheduledBackups};
-use hyperion_vault_api::client::{Client, ClientError};
+use hyperion_vault_api::client::Client;
 
-use crate::failure::with_hint;
+use crate::failure::with_upgrade_hint;
 use crate::output::{line, printable, table, whole_secs};
 
 const LATEST: &str = "latest";
@@ -12,7 +12,8 @@ const NO_BACKUPS: &str = "the server's destinations hold no backup";
 
 /// Fails after printing the list if a destination is missing from it.
 pub(super) async fn list(client: &Client) -> anyhow::Result<()> {
-    let ScheduledBackups { backups, errors, .. } = fetch(client).await?;
+    let ScheduledBackups { backups, errors, .. } =
+        client.scheduled_backups().await.map_err(with_upgrade_hint)?;
     if !backups.is_empty() {
         line(&table(["NAME", "TAKEN", "CLUSTER", "BYTES", "DESTINATION"], backups.into_iter().map(row)))?;
     } else if errors.is_empty() {
@@ -42,7 +43,7 @@ pub(super) async fn resolve(client: &Client, name: &str) -> anyhow::Result<Chose
     if name != LATEST {
         return Ok(Chosen { name: name.rsplit('/').next().unwrap_or(name).to_owned(), latest: None });
     }
-    let listing = fetch(client).await?;
+    let listing = client.scheduled_backups().await.map_err(with_upgrade_hint)?;
     let Some(first) = listing.backups.first() else {
         bail!(if listing.errors.is_empty() {
             NO_BACKUPS.to_owned()
@@ -50,12 +51,8 @@ pub(super) async fn resolve(client: &Client, name: &str) -> anyhow::Result<Chose
             undecided(&listing.errors.join("; "))
         })
     };
-    let name = match (&listing.latest, &listing.latest_error) {
-        (Some(name), _) => name,
-        (None, Some(error)) => bail!(undecided(error)),
-        // An older server does not choose.
-        (None, None) if is_unrivalled(first, &listing) => &first.name,
-        (None, None) => bail!(undecided("name one from --list")),
+    let Some(name) = &listing.latest else {
+        bail!(undecided(listing.latest_error.as_deref().unwrap_or("name one from --list")))
     };
     let latest = listing.backups.iter().find(|backup| backup.name == *name);
     line(&printable(&format!("the latest backup is {name}")))?;
@@ -71,21 +68,6 @@ pub(super) async fn resolve(client: &Client, name: &str) -> anyhow::Result<Chose
     Ok(Chosen { name: name.clone(), latest: latest.cloned() })
 }
 
-fn is_unrivalled(first: &ScheduledBackupInfo, listing: &ScheduledBackups) -> bool {
-    listing.errors.is_empty() && listing.backups.iter().all(|backup| backup.cluster == first.cluster)
-}
-
 fn undecided(reason: &str) -> String {
     format!("cannot tell which backup is the latest: {}", printable(reason))
-}
-
-async fn fetch(client: &Client) -> anyhow::Result<ScheduledBackups> {
-    match client.scheduled_backups().await {
-        Err(ClientError::Refused { status: 404, .. }) => {
-            bail!(
-                "the server is too old to list its backups; upgrade it, or download the backup and restore the file"
-            )
-        }
-        listed => listed.map_err(with_hint),
-    }
 }

@@ -79,12 +79,12 @@ async fn collection_fields(client: &Client, name: &str, is_complete: &mut bool) 
 }
 
 async fn version_fields(client: &Client, name: &str, version: Option<u64>) -> anyhow::Result<Fields> {
-    let secret = client.read_material(name, version).await.map_err(with_hint)?;
+    let secret = client.read_secret(name, version).await.map_err(with_hint)?;
     Ok(all_fields(&secret)?.into_iter().collect())
 }
 
 async fn previous_version(client: &Client, name: &str) -> anyhow::Result<u64> {
-    let versions = client.history(name).await.map_err(with_hint)?;
+    let versions = client.history(name, false).await.map_err(with_hint)?;
     let older =
         versions.iter().filter(|version| matches!(version.state, VersionState::Grace | VersionState::Past));
     older.map(|version| version.version).max().with_context(|| format!("{name} has no older version"))

@@ -5,7 +5,8 @@ use std::io::{self, IsTerminal};
 use anyhow::{Context, anyhow, bail};
 use clap::Args;
 use hyperion_vault_api::client::Client;
-use hyperion_vault_api::history::{Material, PutOptions, SecretMaterial};
+use hyperion_vault_api::history::{Material, SecretMaterial};
+use hyperion_vault_api::secrets::UpdateSecretRequest;
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_formats::merge::{Merged, Revision, describe_conflicts, last_author, merge};
 use hyperion_vault_formats::{
@@ -68,15 +69,14 @@ pub(super) async fn edit(client: &Client, name: &str) -> anyhow::Result<()> {
     edit_as(Syntax::Yaml, client, name, async |_: &Entries, _: &Entries| Ok(())).await
 }
 
-/// Edits a map as `KEY=value` lines, or as YAML if they cannot express its keys. Without a terminal, the editor is a
-/// script, which may expect the YAML of earlier releases. `review` gets the old and the new map, and can refuse the change.
+/// Edits a map as `KEY=value` lines, or as YAML if they cannot express its keys. `review` gets the old and the new map,
+/// and can refuse the change.
 pub(crate) async fn edit_variables(
     client: &Client,
     name: &str,
     review: impl AsyncFn(&Entries, &Entries) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let syntax = if io::stdin().is_terminal() { Syntax::Env } else { Syntax::Mixed };
-    edit_as(syntax, client, name, review).await
+    edit_as(Syntax::Env, client, name, review).await
 }
 
 async fn edit_as(
@@ -85,7 +85,7 @@ async fn edit_as(
     name: &str,
     review: impl AsyncFn(&Entries, &Entries) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let base = match client.read_material(name, None).await {
+    let base = match client.read_secret(name, None).await {
         Ok(secret) => secret,
         Err(error) => return Err(with_undelete_hint(client, name, error).await),
     };
@@ -137,11 +137,11 @@ impl Draft {
         }
         for _ in 0..MERGES_MAX {
             let conditional = client.if_unchanged(&self.base);
-            match conditional.update_material(&name, Some(&mine), &PutOptions::default()).await {
+            match conditional.update_secret(&name, &UpdateSecretRequest::default().with_value(&mine)).await {
                 Err(error) if error.status() == Some(PRECONDITION_FAILED) => {}
                 result => return Ok(result.map_err(with_hint)?.version),
             }
-            let current = client.linearizable().read_material(&name, None).await.map_err(with_hint)?;
+            let current = client.linearizable().read_secret(&name, None).await.map_err(with_hint)?;
             let Some(Merged { entries, conflicts }) = merge_maps(&self.base, &mine, &current)? else {
                 let author = last_author(&revisions(client, &current, 0).await, "");
                 self.base.version = current.version;
@@ -190,7 +190,7 @@ fn secret_id(secret: &SecretMaterial) -> Option<&str> {
 
 /// Lists the versions from `after` to `current`. The conflict is reported even if the token may not see them.
 async fn revisions(client: &Client, current: &SecretMaterial, after: u64) -> Vec<Revision> {
-    let mut versions = client.linearizable().history_with_keys(&current.name).await.unwrap_or_default();
+    let mut versions = client.linearizable().history(&current.name, true).await.unwrap_or_default();
     versions.retain(|entry| entry.version > after && entry.version <= current.version);
     let revisions = versions.into_iter().map(|entry| Revision {
         author: entry.created_by,

@@ -8,8 +8,8 @@ use anyhow::{Context, bail, ensure};
 use clap::Args;
 use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::error::ErrorCode;
-use hyperion_vault_api::history::{Material, PutOptions};
-use hyperion_vault_api::secrets::SecretMetadata;
+use hyperion_vault_api::history::Material;
+use hyperion_vault_api::secrets::{SecretMetadata, UpdateSecretRequest};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_formats::{Entries, OutputFormat, read_map, write};
 use serde_json::json;
@@ -108,18 +108,18 @@ impl FieldArgs {
             result => return updated(result),
         };
         let material = Material::Map(SecretText::new(Zeroizing::new(body.expose().to_owned())));
-        let options = PutOptions::default();
+        let request = UpdateSecretRequest::default().with_value(&material);
         match rejection.status() {
             // If the current version is deleted there is nothing to patch, so write a new map.
             Some(CONFLICT) => match find_secret(client, name).await?.filter(|secret| !secret.is_readable()) {
                 Some(deleted) => {
-                    let client = client.if_version(precondition.or_version(deleted.metadata.version));
-                    updated(client.update_material(name, Some(&material), &options).await)
+                    let client = client.if_version(precondition.or_version(deleted.version));
+                    updated(client.update_secret(name, &request).await)
                 }
                 None => Err(with_hint(rejection)),
             },
             Some(NOT_FOUND) if precondition.allows_create() => {
-                match client.create_material(name, &material, &options).await {
+                match client.create_secret(&request.into_create(name)).await {
                     // Another client has just created the map.
                     Err(error) if error.status() == Some(CONFLICT) => {
                         updated(patch(client, name, &body).await)
@@ -136,7 +136,7 @@ impl FieldArgs {
         if self.remove_field.is_empty() {
             return Ok(());
         }
-        let secret = match client.read_material(name, None).await {
+        let secret = match client.read_secret(name, None).await {
             // The token may be able to patch the map without reading it.
             Err(error) if error.status() == Some(DENIED) => return Ok(()),
             result => result.map_err(with_hint)?,
@@ -166,10 +166,10 @@ pub(crate) async fn patch(
     if !result.as_ref().is_err_and(requires_version) {
         return result;
     }
-    let listed = client.list_secrets(name).await?.into_iter().find(|secret| secret.name == name);
+    let listed = client.list_secrets(name, "").await?.into_iter().find(|secret| secret.name == name);
     let conditional = match listed {
         Some(secret) => client.if_version(secret.version),
-        None => match client.read_material(name, None).await {
+        None => match client.read_secret(name, None).await {
             Ok(secret) => client.if_unchanged(&secret),
             Err(error) if matches!(error.status(), Some(403 | 404)) => return result,
             Err(error) => return Err(error),

@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::{count, describe, secrets_table};
 use crate::bulk::{self, BulkError};
 use crate::failure::with_hint;
-use crate::http_status::{DENIED, INVALID, NOT_FOUND};
+use crate::http_status::{DENIED, NOT_FOUND};
 use crate::output::{self, Format, or_dash, report_error, table};
 
 /// Search secret names and, with --keys, the keys of maps. Values are not searched.
@@ -54,11 +54,10 @@ pub(super) async fn find(client: &Client, args: &FindArgs) -> anyhow::Result<()>
 async fn find_keys(client: &Client, args: &FindArgs) -> anyhow::Result<()> {
     let part = args.part.to_lowercase();
     let listed = describe(client, &args.prefix, "").await?;
-    let names =
-        listed.iter().map(|secret| &secret.metadata.name).filter(|name| name.to_lowercase().contains(&part));
+    let names = listed.iter().map(|secret| &secret.name).filter(|name| name.to_lowercase().contains(&part));
     let mut found: Vec<_> = names.map(|name| Match { name: name.clone(), key: None }).collect();
     // Listings do not distinguish maps from other manual, opaque secrets.
-    let candidates = listed.iter().filter(|secret| secret.is_readable()).map(|secret| &secret.metadata);
+    let candidates = listed.iter().filter(|secret| secret.is_readable());
     let candidates =
         candidates.filter(|secret| secret.kind == Kind::Manual && secret.format == SecretFormat::Opaque);
     let candidates: Vec<_> = candidates.map(|secret| secret.name.as_str()).collect();
@@ -94,12 +93,7 @@ async fn search(
     name: &str,
     part: &str,
 ) -> Result<Option<anyhow::Result<Vec<Match>>>, ClientError> {
-    let read = match client.read_keys(name).await {
-        // An older server returns keys only with their values.
-        Err(error) if error.status() == Some(INVALID) => client.read_material(name, None).await,
-        read => read,
-    };
-    let json = match read.map(|secret| secret.material) {
+    let json = match client.read_keys(name).await.map(|secret| secret.material) {
         Ok(Material::Map(json)) => json,
         Err(error) if error.status() == Some(DENIED) => return Ok(None),
         Err(error) if error.status() != Some(NOT_FOUND) => return Err(error),

@@ -52,7 +52,7 @@ pub(super) async fn get(client: &Client, args: &GetArgs) -> anyhow::Result<()> {
     if client.locate(&args.name).await.map_err(with_hint)?.engine().is_some() {
         return get_from_engine(client, args).await;
     }
-    let secret = match client.read_material(&args.name, args.version).await {
+    let secret = match client.read_secret(&args.name, args.version).await {
         Ok(secret) => secret,
         Err(error) => return Err(with_undelete_hint(client, &args.name, error).await),
     };
@@ -73,7 +73,7 @@ fn print(secret: &SecretMaterial, args: &GetArgs) -> anyhow::Result<()> {
         if is_terminal && !args.reveal {
             bail!(TERMINAL_REFUSAL);
         }
-        return secret_line(&secret.to_json());
+        return secret_line(&secret.to_json()?);
     }
     match &args.field {
         Some(field) => print_field(secret, field),

@@ -79,7 +79,7 @@ pub(super) async fn history(client: &Client, args: &HistoryArgs) -> anyhow::Resu
 }
 
 pub(super) async fn read_history(client: &Client, name: &str) -> anyhow::Result<Vec<VersionEntry>> {
-    match client.history_with_keys(name).await {
+    match client.history(name, true).await {
         Ok(versions) => Ok(versions),
         Err(error) => Err(with_undelete_hint(client, name, error).await),
     }
@@ -87,11 +87,8 @@ pub(super) async fn read_history(client: &Client, name: &str) -> anyhow::Result<
 
 pub(super) async fn roll_back(client: &Client, args: &RollbackArgs) -> anyhow::Result<()> {
     let conditional = args.precondition.apply(client);
-    let changed = match &args.field {
-        Some(key) => conditional.roll_back_key(&args.name, key, args.to).await,
-        None => conditional.roll_back(&args.name, args.to).await,
-    };
-    let changed = changed.map_err(with_hint)?;
+    let changed =
+        conditional.roll_back(&args.name, args.to, args.field.as_deref()).await.map_err(with_hint)?;
     let part = args.field.as_ref().map(|key| format!("{key} in ")).unwrap_or_default();
     let message = format!(
         "rolled back {part}{} to version {} (new version {})",
@@ -102,7 +99,7 @@ pub(super) async fn roll_back(client: &Client, args: &RollbackArgs) -> anyhow::R
 
 pub(super) async fn undelete(client: &Client, args: &UndeleteArgs) -> anyhow::Result<()> {
     if let Some(version) = args.version {
-        let restored = client.undelete_version(&args.name, version).await.map_err(with_hint)?;
+        let restored = client.undelete(&args.name, None, Some(version)).await.map_err(with_hint)?;
         return print_changed(
             client,
             &restored,
@@ -117,7 +114,7 @@ pub(super) async fn undelete(client: &Client, args: &UndeleteArgs) -> anyhow::Re
     if args.all {
         bail!("--all applies to a folder; write {}/", args.name);
     }
-    let restored = client.undelete(&args.name, args.id.as_deref()).await;
+    let restored = client.undelete(&args.name, args.id.as_deref(), None).await;
     if restored.as_ref().is_err_and(|error| error.status() == Some(CONFLICT)) {
         let command = ShellCommand::program("secret mv").operands([&args.name]);
         bail!("another secret named {} exists; rename it with `{command}` first", args.name);
@@ -139,7 +136,7 @@ async fn undelete_folder(client: &Client, args: &UndeleteArgs) -> anyhow::Result
     let skipped: BTreeSet<_> =
         older.iter().map(|secret| &secret.name).filter(|name| !ids.contains_key(name)).collect();
     for (name, id) in ids {
-        match client.undelete(name, Some(id)).await {
+        match client.undelete(name, Some(id), None).await {
             Err(error) if error.status() == Some(CONFLICT) => line(&format!("{name} already exists"))?,
             restored => {
                 let restored = restored.map_err(|error| with_hint(error).context(name.clone()))?;
@@ -173,7 +170,7 @@ pub(super) async fn with_undelete_hint(client: &Client, name: &str, error: Clien
     let deletion_times =
         deleted.into_iter().filter(|secret| secret.name == name).map(|secret| secret.deleted_at);
     // A KV delete keeps the secret and marks its latest version as deleted.
-    let last = client.history(name).await.ok().and_then(|mut versions| versions.pop());
+    let last = client.history(name, false).await.ok().and_then(|mut versions| versions.pop());
     let last = last.filter(|version| version.state == VersionState::Deleted);
     match deletion_times.max().or(last.and_then(|version| version.deleted_at)) {
         Some(at) => error.context(format!("{name} was deleted at {at} (restore it with `secret undelete`)")),

@@ -199,16 +199,15 @@ pub(super) async fn import(client: &Client, args: &ImportArgs) -> anyhow::Result
 }
 
 async fn list(client: &Client, prefix: &str) -> anyhow::Result<Listing> {
-    let listed = client.describe_secrets(prefix, "").await.map_err(with_hint)?;
-    Ok(listed.into_iter().map(|secret| (secret.metadata.name.clone(), secret)).collect())
+    let listed = client.list_secrets(prefix, "").await.map_err(with_hint)?;
+    Ok(listed.into_iter().map(|secret| (secret.name.clone(), secret)).collect())
 }
 
 /// Each write is conditional, but a change during the prompt would otherwise stop the import halfway.
 fn check_unchanged(steps: &[Step], before: &Listing, now: &Listing) -> anyhow::Result<()> {
     for Step { name, .. } in steps {
-        let [before, now] = [before, now].map(|listing| {
-            listing.get(name).map(|secret| (secret.metadata.version, &secret.metadata.created_at))
-        });
+        let [before, now] =
+            [before, now].map(|listing| listing.get(name).map(|secret| (secret.version, &secret.created_at)));
         if before != now {
             bail!("{name} changed after the preview, so nothing was imported; rerun the command");
         }

@@ -6,7 +6,7 @@ use hyperion_vault_api::projects::EnvironmentInfo;
 
 use crate::output::report_error;
 
-/// `name` is about to go. A folder ends with a slash. This is best effort, because older servers have no projects.
+/// `name` is about to go. A folder ends with a slash. This is best effort.
 pub(super) async fn warn(client: &Client, name: &str) {
     // Failed attempts count towards a lockout.
     if !name.contains('/') || !client.has_credentials() {
@@ -22,7 +22,7 @@ pub(super) async fn warn(client: &Client, name: &str) {
         if project.mount != at.client().mount() || going.is_empty() {
             continue;
         }
-        let Ok(details) = at.client().read_project_details(&project.name).await else { continue };
+        let Ok(details) = at.client().read_project(&project.name).await else { continue };
         for layer in going.iter().filter(|it| details.inherited.contains(&it.name)) {
             let inheriting = find(&details, layer, &staying).join(", ");
             if !inheriting.is_empty() {

@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use hyperion_vault_api::client::{Client, ClientError};
-use hyperion_vault_api::history::DescribedSecret;
-use hyperion_vault_api::secrets::Format;
+use hyperion_vault_api::secrets::{Format, SecretMetadata};
 
 use crate::collection::Collection;
 use crate::output::report_error;
@@ -57,8 +56,8 @@ pub(super) async fn hidden_folder(client: &Client, name: &str, done: &str) -> Op
         return None;
     }
     // The command has what it asked for, so a failed check must not stop it.
-    let listed = client.describe_secrets(&format!("{name}/"), "").await.ok()?;
-    listed.iter().any(DescribedSecret::is_readable).then(|| {
+    let listed = client.list_secrets(&format!("{name}/"), "").await.ok()?;
+    listed.iter().any(SecretMetadata::is_readable).then(|| {
         format!("warning: {name} is both a secret and a folder, and only the secret was {done}; {name}/ selects the folder")
     })
 }
@@ -66,22 +65,18 @@ pub(super) async fn hidden_folder(client: &Client, name: &str, done: &str) -> Op
 /// Warns about the secrets whose rotation logs in with `name`, which is about to go. A folder ends with a slash.
 ///
 /// This is best effort. The server also warns afterwards, and counts the secrets that the token cannot list.
-pub(super) async fn warn_of_dependents(client: &Client, name: &str, is_undecided: bool) {
+pub(super) async fn warn_of_dependents(client: &Client, name: &str) {
     let is_folder = name.ends_with('/');
-    // A script's token may have only the uses that earlier releases needed: one listing, for a folder without a mount.
-    if !is_undecided && (!is_folder || name.starts_with('/')) {
-        return;
-    }
     let Ok(at) = client.locate(name).await else { return };
     let goes = |other: &str| if is_folder { other.starts_with(at.name()) } else { other == at.name() };
     if !is_folder {
-        let going = at.client().list_secrets(at.name()).await.unwrap_or_default();
+        let going = at.client().list_secrets(at.name(), "").await.unwrap_or_default();
         if !going.iter().any(|secret| goes(&secret.name) && secret.format == Format::UserPass) {
             return;
         }
     }
     let root = at.root();
-    for secret in at.client().list_secrets("").await.unwrap_or_default() {
+    for secret in at.client().list_secrets("", "").await.unwrap_or_default() {
         let login = secret.target.and_then(|target| target.login_secret);
         if let Some(login) = login.filter(|login| goes(login) && !goes(&secret.name)) {
             report_error(&format!(
@@ -95,7 +90,7 @@ pub(super) async fn warn_of_dependents(client: &Client, name: &str, is_undecided
 /// The native listing silently omits inaccessible secrets, but Vault's `LIST` names every child of a folder.
 async fn find(client: &Client, root: &str, done: &str) -> Result<Vec<String>, ClientError> {
     let visible: BTreeSet<_> =
-        client.list_secrets(root).await?.into_iter().map(|secret| secret.name).collect();
+        client.list_secrets(root, "").await?.into_iter().map(|secret| secret.name).collect();
     let mut folders = vec![root.to_owned()];
     let mut warnings = Vec::new();
     while let Some(folder) = folders.pop() {

@@ -146,12 +146,10 @@ async fn relocate(
         Some((_, taken)) => bail!("{taken} already exists; nothing was changed{hint}"),
         None => {}
     }
-    if operation == Operation::Move {
+    if *dry_run && operation == Operation::Move {
         let folder = format!("{}/", from.trim_end_matches('/'));
-        omissions::warn_of_dependents(client, &folder, *dry_run).await;
-        if *dry_run {
-            layer_warning::warn(client, &folder).await;
-        }
+        omissions::warn_of_dependents(client, &folder).await;
+        layer_warning::warn(client, &folder).await;
     }
     if *dry_run {
         return preview(client, operation, &pairs).await;
@@ -197,14 +195,14 @@ async fn preview(client: &Client, operation: Operation, pairs: &[(String, String
 }
 
 async fn names(client: &Client, prefix: &str) -> anyhow::Result<BTreeSet<String>> {
-    let listed = client.list_secrets(prefix).await.map_err(with_hint)?;
+    let listed = client.list_secrets(prefix, "").await.map_err(with_hint)?;
     Ok(listed.into_iter().map(|secret| secret.name).collect())
 }
 
 async fn relocate_one(client: &Client, from: &str, to: &str, operation: Operation) -> anyhow::Result<()> {
     let done = match operation {
-        Operation::Copy => client.copy_current_version(from, to).await,
-        Operation::CopyWithHistory => client.copy_secret(from, to).await,
+        Operation::Copy => client.copy_secret(from, to, false).await,
+        Operation::CopyWithHistory => client.copy_secret(from, to, true).await,
         Operation::Move => client.move_secret(from, to).await,
     };
     done.map(drop).map_err(with_hint)

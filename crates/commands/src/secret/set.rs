@@ -1,9 +1,11 @@
 //! `secret set`: updates retention and metadata.
 
+use std::collections::BTreeMap;
+
 use anyhow::bail;
 use clap::Args;
 use hyperion_vault_api::client::Client;
-use hyperion_vault_api::history::PutOptions;
+use hyperion_vault_api::secrets::{Kind, UpdateSecretRequest};
 use hyperion_vault_core::vendor_expiry::{self, ExpiryError};
 
 use super::precondition::Precondition;
@@ -64,37 +66,33 @@ pub(super) async fn set(client: &Client, args: &SetArgs) -> anyhow::Result<()> {
         format,
         precondition,
     } = args;
-    let mut options = PutOptions::default();
-    options.versions_max = *keep;
-    options.description.clone_from(description);
-    for key in remove_metadata {
-        options = options.metadata_entry(key, None);
+    if let Some((key, _)) = metadata.iter().find(|(key, _)| remove_metadata.contains(key)) {
+        bail!("{key:?} is given to both --metadata and --remove-metadata");
     }
-    for (key, text) in metadata {
-        if remove_metadata.contains(key) {
-            bail!("{key:?} is given to both --metadata and --remove-metadata");
-        }
-        options = options.metadata_entry(key, Some(text));
-    }
-    if rotate_every.is_some() || *no_rotation {
-        options = options.rotation(*rotate_every);
-    }
-    for (key, date) in expires {
-        options = options.expires(key, date.as_deref());
-    }
-    if options == PutOptions::default() {
+    let mut entries = BTreeMap::from_iter(remove_metadata.iter().map(|key| (key.clone(), None)));
+    entries.extend(metadata.iter().map(|(key, text)| (key.clone(), Some(text.clone()))));
+    let request = UpdateSecretRequest {
+        kind: rotate_every.map(|_| Kind::Automatic).or(no_rotation.then_some(Kind::Manual)),
+        rotation_interval_secs: *rotate_every,
+        description: description.clone(),
+        versions_max: keep.map(Some),
+        merge_metadata: (!entries.is_empty()).then_some(entries),
+        expires: (!expires.is_empty()).then(|| expires.iter().cloned().collect()),
+        ..UpdateSecretRequest::default()
+    };
+    let has_entries = request.merge_metadata.is_some() || request.expires.is_some();
+    if !has_entries && request.kind.is_none() && keep.is_none() && description.is_none() {
         bail!(
             "specify at least one of --keep, --metadata, --remove-metadata, --expires, --description, --rotate-every or --no-rotation"
         );
     }
     if *no_rotation
-        && let Ok(Some(secret)) = super::metadata(client, name).await
+        && let Ok(Some(secret)) = super::find_secret(client, name).await
         && secret.target.is_some()
     {
         report_error("warning: this also disconnects the database, which keeps the current password");
     }
-    let changed =
-        precondition.apply(client).update_material(name, None, &options).await.map_err(with_hint)?;
+    let changed = precondition.apply(client).update_secret(name, &request).await.map_err(with_hint)?;
     if rotate_every.is_some() && changed.target.is_none() {
         warn_of_replacement(name);
     }

@@ -74,11 +74,7 @@ pub(super) async fn share(client: &Client, args: &ShareArgs) -> anyhow::Result<(
             EMPTY_INPUT_HINT,
         )?,
     };
-    let share = match &args.name {
-        Some(name) => client.share_from(name, &value, args.expires_in).await,
-        None => client.share(&value, args.expires_in).await,
-    };
-    let share = share.map_err(with_hint)?;
+    let share = client.share(&value, args.expires_in, args.name.as_deref()).await.map_err(with_hint)?;
     if args.format.json {
         return output::print(&args.format, &share, |_| String::new());
     }

@@ -70,7 +70,8 @@ impl EnvRollbackArgs {
         if self.options.dry_run {
             ensure!(versions.iter().any(|entry| entry.version == to), "{map} has no version {to}");
         } else {
-            let changed = client.if_version(current).roll_back_key(map, key, to).await.map_err(with_hint)?;
+            let changed =
+                client.if_version(current).roll_back(map, to, Some(key)).await.map_err(with_hint)?;
             outcome.version = Some(changed.version);
         }
         let change = format!("{name} in {map} to version {to}");

@@ -140,7 +140,7 @@ impl Recorded {
 }
 
 fn not_found(secret: &str, message: String) -> ReadError {
-    let error = ClientError::Refused { status: NOT_FOUND, message, request_id: None };
+    let error = ClientError::refused(NOT_FOUND, message);
     ReadError { secret: secret.to_owned(), error }
 }
 

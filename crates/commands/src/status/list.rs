@@ -4,7 +4,6 @@ use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::problems::{ProblemInfo, ProblemsInfo};
 use hyperion_vault_core::shell::ShellCommand;
 
-use super::older_servers;
 use crate::output::{Format, printable, report_error, whole_secs};
 
 const KEY_JOBS: [&str; 6] =
@@ -63,9 +62,9 @@ pub(crate) async fn report(client: &Client, format: &Format, topic: Topic) {
     }
 }
 
-/// The other status commands also work on older servers, and without the permission to read the list.
+/// The other status commands also work without the permission to read the list.
 pub(crate) fn report_failure(error: &ClientError) {
-    if !older_servers::has_no_list(error) && error.status() != Some(403) {
+    if error.status() != Some(403) {
         report_error(&format!("could not check for problems: {error}"));
     }
 }

@@ -1,12 +1,11 @@
 //! The options of `status` that accept a risk, or silence a problem for a time.
 
 use clap::Args;
-use hyperion_vault_api::client::{Client, ClientError};
+use hyperion_vault_api::client::Client;
 use hyperion_vault_api::problems::{ProblemsInfo, SilenceInfo, SilenceRequest, UnsilenceRequest};
 
-use super::older_servers;
 use crate::duration::parse_secs;
-use crate::failure::with_hint;
+use crate::failure::with_upgrade_hint;
 use crate::output::{self, Format, or_dash, printable, report_error, table, whole_secs};
 use crate::remote::block_on;
 
@@ -57,8 +56,8 @@ impl Decision {
                 Decision::Silence(request) => client.silence_problem(request).await.map(Some),
                 Decision::Unsilence(request) => client.unsilence_problem(request).await.map(|()| None),
             };
+            let silence = result.map_err(with_upgrade_hint)?;
             let list = client.problems().await;
-            let silence = result.map_err(|error| explain(error, list.as_ref().err()))?;
             output::print(format, &silence, |silence| {
                 silence.as_ref().map_or("ended the silence".to_owned(), describe)
             })?;
@@ -68,13 +67,6 @@ impl Decision {
             }
             Ok(())
         })
-    }
-}
-
-fn explain(error: ClientError, list_error: Option<&ClientError>) -> anyhow::Error {
-    match list_error.is_some_and(older_servers::has_no_list) {
-        true => anyhow::anyhow!(older_servers::NO_LIST),
-        false => with_hint(error),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hyperion_vault_api::client::{Client, ClientConfig};
-use hyperion_vault_api::secrets::MaterialText;
+use hyperion_vault_api::history::Material;
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -177,8 +177,8 @@ async fn client_handles_lagging_node_and_log_reset() {
     })
     .unwrap();
     let who = async || match client.read_secret("who", None).await.unwrap().material {
-        MaterialText::Opaque { value } => value.expose().to_owned(),
-        MaterialText::UserPass { .. } => panic!("not opaque"),
+        Material::Text(value) => value.expose().to_owned(),
+        _ => panic!("not text"),
     };
     assert_eq!(who().await, "first");
     let address = first.address().to_owned();

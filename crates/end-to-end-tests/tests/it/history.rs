@@ -1,10 +1,10 @@
-//! Version history, rollback, and map and binary values, including their representation for older clients.
+//! Version history, rollback, and map and binary values.
 
 use std::time::Duration;
 
 use hyperion_vault_api::client::{Client, ClientConfig};
-use hyperion_vault_api::history::{Material, PutOptions, VersionState};
-use hyperion_vault_api::secrets::MaterialText;
+use hyperion_vault_api::history::{Material, VersionState};
+use hyperion_vault_api::secrets::UpdateSecretRequest;
 use hyperion_vault_api::text::SecretText;
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
@@ -135,7 +135,7 @@ async fn history_records_authors() {
     let live = vault.expect(Method::GET, "/v1/versions/a", Value::Null, 200).await;
     let live: Vec<_> = live.as_array().unwrap().iter().map(|version| &version["version"]).collect();
     assert_eq!(live, [1, 3]);
-    let typed = client(&vault).history("a").await.unwrap();
+    let typed = client(&vault).history("a", false).await.unwrap();
     assert_eq!(typed[1].state, VersionState::Past);
 }
 
@@ -166,7 +166,7 @@ async fn rollback_creates_new_version() {
     vault.expect(Method::POST, path, json!({"version": 9}), 404).await;
     let stale = vault.admin(Method::POST, path).header("if-match", "\"3\"");
     expect(stale.json(&json!({"version": 2})), 412).await;
-    assert_eq!(client(&vault).roll_back("a", 2).await.unwrap().version, 5);
+    assert_eq!(client(&vault).roll_back("a", 2, None).await.unwrap().version, 5);
 }
 
 #[tokio::test]
@@ -203,12 +203,11 @@ async fn map_preserves_number_formatting() {
     let verify = vault.request(Method::POST, "/v1/secrets/m/verify").json(&json!({"value": written}));
     assert_eq!(expect(verify, 200).await["valid"], true);
 
-    // The older client API returns a map as an opaque string.
-    let MaterialText::Opaque { value } = client(&vault).read_secret("m", None).await.unwrap().material else {
-        panic!("not opaque")
+    let Material::Map(value) = client(&vault).read_secret("m", None).await.unwrap().material else {
+        panic!("not a map")
     };
     assert_eq!(value.expose(), written);
-    let Material::Map(map) = client(&vault).read_material("m", None).await.unwrap().material else {
+    let Material::Map(map) = client(&vault).read_secret("m", None).await.unwrap().material else {
         panic!("not a map")
     };
     assert_eq!(map.expose(), written);
@@ -264,8 +263,8 @@ async fn returns_binary_values_as_base64() {
     assert_eq!((&text["value"], text.get("encoding")), (&json!("text"), None));
     vault.expect(Method::PUT, "/v1/secrets/b", json!({"value_base64": "no base64"}), 400).await;
     let longest = Material::Bytes(Zeroizing::new(vec![0xff; 1 << 20]));
-    client(&vault).update_material("b", Some(&longest), &PutOptions::default()).await.unwrap();
-    let Material::Bytes(read) = client(&vault).read_material("b", None).await.unwrap().material else {
+    client(&vault).update_secret("b", &UpdateSecretRequest::default().with_value(&longest)).await.unwrap();
+    let Material::Bytes(read) = client(&vault).read_secret("b", None).await.unwrap().material else {
         panic!("expected a binary value")
     };
     assert!(read.len() == 1 << 20 && read.iter().all(|byte| *byte == 0xff));
@@ -304,7 +303,7 @@ async fn substring_search_respects_permissions() {
         let found: Vec<_> = found.as_array().unwrap().iter().map(|secret| &secret["name"]).collect();
         assert_eq!(found, names);
     }
-    assert_eq!(client(&vault).find_secrets("cache").await.unwrap().len(), 1);
+    assert_eq!(client(&vault).list_secrets("", "cache").await.unwrap().len(), 1);
 }
 
 #[tokio::test]

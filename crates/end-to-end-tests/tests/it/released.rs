@@ -9,25 +9,11 @@ mod database;
 mod depot;
 mod exchange;
 mod fixed_address;
+mod floor;
 mod issued;
 mod make;
 mod metrics;
-mod mysql_target;
 mod nodes;
-#[path = "../../../api/tests/released/143b66b.rs"]
-mod program_of_143b66b;
-#[path = "../../../api/tests/released/53bdfd7.rs"]
-mod program_of_53bdfd7;
-#[path = "../../../api/tests/released/9e2d066.rs"]
-mod program_of_9e2d066;
-#[path = "../../../api/tests/released/a0a28ef.rs"]
-mod program_of_a0a28ef;
-#[path = "../../../api/tests/released/a63a323.rs"]
-mod program_of_a63a323;
-#[path = "../../../api/tests/released/a866e8d.rs"]
-mod program_of_a866e8d;
-#[path = "../../../api/tests/released/d2473c4.rs"]
-mod program_of_d2473c4;
 mod recovery;
 mod requests;
 mod rewound;
@@ -43,7 +29,7 @@ use database::Database;
 use exchange::Exchange;
 use futures::future::join_all;
 use hyperion_vault_audit::{Hash, Head, verify};
-use hyperion_vault_fixtures::webhook::Receiver;
+use hyperion_vault_fixtures::release::previous;
 use nodes::Nodes;
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
@@ -51,10 +37,9 @@ use stored::{Manifest, ready, recordings, unpack};
 
 use crate::backup::restore;
 use crate::test_env;
-use crate::vault::{ADMIN, Vault};
+use crate::vault::Vault;
 
 const STORED: &str = "data stored by a release must open intact and produce the same responses";
-const WRITTEN: &str = "clients written against a release must keep working";
 
 /// Fails with the list of violations if the guarantee does not hold for `release`.
 fn assert_compatible(guarantee: &str, release: &Path, broken: &[String]) {
@@ -65,11 +50,6 @@ fn assert_compatible(guarantee: &str, release: &Path, broken: &[String]) {
         "{guarantee}. Violations for {release}:\n  {}\n{advice}.",
         broken.join("\n  ")
     );
-}
-
-/// Whether the changelog says that `subject` has a new `aspect`, such as a default, which makes that break deliberate.
-fn is_listed(subject: &str, aspect: &str) -> bool {
-    crate::docs::document("CHANGELOG.md").contains(&format!("`{subject}` has a new {aspect}"))
 }
 
 /// Opens the files of one node.
@@ -130,12 +110,9 @@ async fn expect_write(vault: &Vault, name: &str) {
 async fn opens_data_of_stopped_node() {
     for (release, manifest) in recordings("stopped") {
         let mut vault = open(&release, "stopped", &manifest).await;
-        let metrics = vault.admin(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
-        let (shown, known) =
-            (metrics::series(&metrics), fs::read_to_string(release.join("metrics.txt")).unwrap());
-        let gone = known.lines().filter(|series| !shown.contains(*series));
-        let gone: Vec<_> = gone.map(|series| format!("the metric {series} was removed")).collect();
-        assert_compatible(WRITTEN, &release, &gone);
+        if release == previous() {
+            metrics::assert_kept(&vault).await;
+        }
         assert_audit_log_intact(&vault, 1).await;
 
         // Some data keys are still wrapped by the previous master key.
@@ -144,27 +121,11 @@ async fn opens_data_of_stopped_node() {
         let reads = manifest.exchanges.iter().filter(|exchange| is_read_of_value(exchange));
         let reads: Vec<_> = reads.cloned().collect();
         assert_compatible(STORED, &release, &manifest.client(&vault).repeat(&reads).await);
-        run_programs(&vault).await;
         if let Some(database) = Database::connect(&manifest, std::slice::from_mut(&mut vault)).await {
             database.assert_revokes_and_rotates(&vault).await;
             database.assert_meets_deadlines(&mut vault).await;
         }
     }
-}
-
-async fn run_programs(vault: &Vault) {
-    let address = format!("http://{}", vault.address());
-    program_of_a63a323::run(&address, ADMIN).await;
-    vault.expect(Method::POST, "/v1/sys/auth/program", json!({"type": "userpass"}), 204).await;
-    let user = json!({"password": "for tests only", "token_roles": ["reader"]});
-    vault.expect(Method::POST, "/v1/auth/program/users/program", user, 204).await;
-    program_of_53bdfd7::run(&address, ADMIN).await;
-    program_of_9e2d066::run(&address, ADMIN).await;
-    program_of_143b66b::run(&address, ADMIN).await;
-    program_of_a866e8d::run(&address, ADMIN).await;
-    let receiver = Receiver::start();
-    program_of_a0a28ef::run(&address, ADMIN, &receiver.url()).await;
-    program_of_d2473c4::run(&address, ADMIN).await;
 }
 
 fn is_read_of_value(exchange: &Exchange) -> bool {

@@ -59,7 +59,7 @@ pub(crate) async fn leave_previews(run: &Run<'_>, mount: &str) -> Step<BTreeSet<
 async fn list(client: &Client) -> Result<Vec<ProjectDetails>, ClientError> {
     let mut listed = Vec::new();
     for project in client.list_projects().await? {
-        listed.push(client.read_project_details(&format!("/{}", path(&project))).await?);
+        listed.push(client.read_project(&format!("/{}", path(&project))).await?);
     }
     Ok(listed)
 }

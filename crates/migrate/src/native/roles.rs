@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use hyperion_vault_api::client::Client;
-use hyperion_vault_api::roles::{Permission, RoleDetails};
+use hyperion_vault_api::roles::{Permission, RoleInfo};
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 
 use super::{list_both, report_removed};
@@ -16,17 +16,17 @@ use crate::run::{Run, mismatch};
 pub(super) const FOLDER: &str = "roles/";
 
 pub(crate) async fn copy(run: &Run<'_>) -> Step<()> {
-    let (originals, copies) = list_both(run, FOLDER, Client::list_role_details).await?;
+    let (originals, copies) = list_both(run, FOLDER, Client::list_roles).await?;
     run.each(&originals, async |role| copy_role(run, role, find(&copies, &role.name)).await).await?;
     report_removed(run, FOLDER, |name| find(&originals, name).is_none() && find(&copies, name).is_some());
     Ok(())
 }
 
-fn find<'a>(roles: &'a [RoleDetails], name: &str) -> Option<&'a RoleDetails> {
+fn find<'a>(roles: &'a [RoleInfo], name: &str) -> Option<&'a RoleInfo> {
     roles.iter().find(|role| role.name == name)
 }
 
-async fn copy_role(run: &Run<'_>, role: &RoleDetails, found: Option<&RoleDetails>) -> Step<()> {
+async fn copy_role(run: &Run<'_>, role: &RoleInfo, found: Option<&RoleInfo>) -> Step<()> {
     let item = Item::dependent(&format!("{FOLDER}{}", role.name));
     let manual = |problem| Category::Manual.at(&item.path, problem, "Create those that you need.");
     match (role.is_admin, found.is_some_and(|found| found.is_admin)) {
@@ -57,27 +57,22 @@ async fn copy_role(run: &Run<'_>, role: &RoleDetails, found: Option<&RoleDetails
 }
 
 /// Returns the role as the destination has stored it.
-async fn write(
-    run: &Run<'_>,
-    item: &Item,
-    role: &RoleDetails,
-    found: Option<&RoleDetails>,
-) -> Step<RoleDetails> {
+async fn write(run: &Run<'_>, item: &Item, role: &RoleInfo, found: Option<&RoleInfo>) -> Step<RoleInfo> {
     let client = &run.destination.client;
     let rules: Vec<_> = rules(role).cloned().collect();
     let written = match found {
-        Some(found) => client.edit_rules(found, &rules).await,
-        None => client.create_role_with_paths(&role.name, role.description.as_deref(), false, &rules).await,
+        Some(found) => client.set_permissions(found, &rules, true).await,
+        None => client.create_role(&role.name, role.description.as_deref(), false, &rules).await,
     };
     written.map_err(|error| stop(error, &item.path))
 }
 
 /// Omits the rules on names that start with a slash. They match nothing, but their copies would be full paths.
-fn rules(role: &RoleDetails) -> impl Iterator<Item = &Permission> {
+fn rules(role: &RoleInfo) -> impl Iterator<Item = &Permission> {
     role.permissions.iter().filter(|rule| !rule.path.starts_with('/')).chain(&role.path_permissions)
 }
 
-fn fingerprint(role: &RoleDetails) -> Fingerprint {
+fn fingerprint(role: &RoleInfo) -> Fingerprint {
     Fingerprint::of(&rules(role).map(|rule| (&rule.action, &rule.path)).collect::<BTreeSet<_>>())
 }
 

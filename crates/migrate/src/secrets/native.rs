@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_api::client::Client;
-use hyperion_vault_api::history::{DescribedSecret, Material, PutOptions};
-use hyperion_vault_api::secrets::Kind;
+use hyperion_vault_api::history::Material;
+use hyperion_vault_api::secrets::{Kind, SecretMetadata};
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 
 use super::outline::Retention;
@@ -27,10 +27,9 @@ pub(super) async fn copy(
 ) -> Step<()> {
     let previews = run.recover(leave_previews(run, &mount.source).await)?.unwrap_or_default();
     names.retain(|name| !previews.contains(name));
-    let describe =
-        async |client: &Client| client.clone().in_mount(&mount.source).describe_secrets("", "").await;
+    let describe = async |client: &Client| client.clone().in_mount(&mount.source).list_secrets("", "").await;
     let secrets = run.source.list_native(&mount.source, describe).await?;
-    let secrets: BTreeMap<_, _> = secrets.iter().map(|secret| (&secret.metadata.name, secret)).collect();
+    let secrets: BTreeMap<_, _> = secrets.iter().map(|secret| (&secret.name, secret)).collect();
     let copy =
         async |name: String| copy_secret(run, mount, &name, secrets.get(&name).copied(), has_limit).await;
     run.each(names, copy).await?;
@@ -47,17 +46,17 @@ async fn copy_secret(
     run: &Run<'_>,
     mount: &SourceMount,
     name: &str,
-    secret: Option<&DescribedSecret>,
+    secret: Option<&SecretMetadata>,
     has_limit: bool,
 ) -> Step<()> {
     let at = |root: &str| format!("{root}/{}{name}", if mount.is_versioned() { "metadata/" } else { "" });
     let item = Item::new(format!("{}/{name}", mount.destination), at(&mount.source), at(&mount.destination));
     let report = |problem, next_step| run.report(Category::Manual.at(&item.path, problem, next_step));
-    let read = async |client: &Client| client.clone().in_mount(&mount.source).read_material(name, None).await;
+    let read = async |client: &Client| client.clone().in_mount(&mount.source).read_secret(name, None).await;
     let value = run.source.read_native(&item.path, read).await?.map(|value| value.material);
     let secret = secret.ok_or_else(|| vanished(&item))?;
-    let metadata = &secret.metadata;
-    if metadata.kind == Kind::Automatic || metadata.target.is_some() || metadata.grace_period_secs > 0 {
+
+    if secret.kind == Kind::Automatic || secret.target.is_some() || secret.grace_period_secs > 0 {
         let problem = "These are copied without their rotation schedule, target, generator and grace period.";
         report(problem, "Stop the source, so that only one vault rotates them, and then set these again.");
     }
@@ -68,12 +67,12 @@ async fn copy_secret(
                 "Recreate those that were not maps.",
             );
         }
-        if metadata.description.is_some() {
+        if secret.description.is_some() {
             report("The descriptions of these maps are not copied.", SET_AGAIN);
         }
         return versioned::copy(run, mount, name, has_limit).await;
     }
-    if metadata.version > 1 && (mount.is_versioned() || mount.source == BUILT_IN_MOUNT) {
+    if secret.version > 1 && (mount.is_versioned() || mount.source == BUILT_IN_MOUNT) {
         report("Only the current version of these is copied.", "Save the earlier ones if you need them.");
     }
     if mount.is_versioned() {
@@ -83,14 +82,5 @@ async fn copy_secret(
         }
     }
     let value = value.ok_or_else(|| vanished(&item))?;
-    plain::copy_value(run, (mount, name), &item, &value, &options(secret)).await
-}
-
-/// Returns the settings that are written with a value.
-pub(super) fn options(secret: &DescribedSecret) -> PutOptions {
-    let mut options = PutOptions::default();
-    options.description.clone_from(&secret.metadata.description);
-    options.versions_max = secret.versions_max;
-    options.custom_metadata = Some(secret.custom_metadata.clone()).filter(|entries| !entries.is_empty());
-    options
+    plain::copy_value(run, (mount, name), &item, &value, Some(secret)).await
 }

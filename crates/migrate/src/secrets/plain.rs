@@ -2,13 +2,14 @@
 //! the destination's entity tag, which changes with every write.
 
 use hyperion_vault_api::client::{Client, ClientError};
-use hyperion_vault_api::history::{Material, PutOptions, SecretMaterial};
+use hyperion_vault_api::history::{Material, SecretMaterial};
 use hyperion_vault_api::material::JsonText;
+use hyperion_vault_api::secrets::{SecretMetadata, UpdateSecretRequest};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::limits::VALUE_BYTES_MAX;
 use zeroize::Zeroizing;
 
-use super::{native, too_large, vanished};
+use super::{too_large, vanished};
 use crate::destination::stop;
 use crate::error::Step;
 use crate::journal::{Fingerprint, Item};
@@ -26,7 +27,7 @@ pub(super) async fn copy(run: &Run<'_>, mount: &SourceMount, name: &str) -> Step
         return Err(too_large(&item).into());
     }
     let map = Material::Map(SecretText::new(Zeroizing::new(value.expose().to_owned())));
-    copy_value(run, (mount, name), &item, &map, &PutOptions::default()).await
+    copy_value(run, (mount, name), &item, &map, None).await
 }
 
 pub(super) async fn copy_value(
@@ -34,16 +35,16 @@ pub(super) async fn copy_value(
     (mount, name): (&SourceMount, &str),
     item: &Item,
     value: &Material,
-    options: &PutOptions,
+    original: Option<&SecretMetadata>,
 ) -> Step<()> {
     let client = run.destination.in_mount(&mount.destination);
-    let read = async || match client.read_material(name, None).await {
+    let read = async || match client.read_secret(name, None).await {
         Err(error) if error.status() == Some(404) => Ok(None),
         result => result.map(Some).map_err(|error| stop(error, &item.path)),
     };
     let is_equal = |found: &SecretMaterial| is_same(&found.material, value);
     let options_match =
-        async || has_options(&client, name, options).await.map_err(|error| stop(error, &item.path));
+        async || has_options(&client, name, original).await.map_err(|error| stop(error, &item.path));
     let found = read().await?;
     if let Some(found) = found.as_ref().filter(|found| is_equal(found))
         && options_match().await?
@@ -54,12 +55,14 @@ pub(super) async fn copy_value(
     }
     run.check_unchanged(item, found.as_ref().map(fingerprint).as_ref())?;
     if !run.options.is_dry_run {
-        write(&client, name, value, options, found.as_ref()).await.map_err(|error| match error.status() {
-            Some(409 | 412) => {
-                let problem = "These were changed at the destination during the copy.";
-                Category::Conflict.at(&item.path, problem, "Run again.").into()
+        write(&client, name, value, original, found.as_ref()).await.map_err(|error| {
+            match error.status() {
+                Some(409 | 412) => {
+                    let problem = "These were changed at the destination during the copy.";
+                    Category::Conflict.at(&item.path, problem, "Run again.").into()
+                }
+                _ => stop(error, &item.path),
             }
-            _ => stop(error, &item.path),
         })?;
         let written = read().await?.filter(is_equal).ok_or_else(|| mismatch(item, "its value"))?;
         run.record(item, Some(fingerprint(&written)))?;
@@ -85,14 +88,29 @@ fn is_same(one: &Material, other: &Material) -> bool {
     }
 }
 
-/// Compares only the options that are set, because a write leaves the others as they are.
-async fn has_options(client: &Client, name: &str, wanted: &PutOptions) -> Result<bool, ClientError> {
-    if *wanted == PutOptions::default() {
+/// Returns the settings of the `original` that are written with a value.
+fn settings(original: Option<&SecretMetadata>) -> UpdateSecretRequest {
+    UpdateSecretRequest {
+        description: original.and_then(|secret| secret.description.clone()),
+        versions_max: original.and_then(|secret| secret.versions_max).map(Some),
+        custom_metadata: original
+            .map(|secret| secret.custom_metadata.clone())
+            .filter(|entries| !entries.is_empty()),
+        ..UpdateSecretRequest::default()
+    }
+}
+
+/// Compares only the settings that the original has, because a write leaves the others as they are.
+async fn has_options(
+    client: &Client,
+    name: &str,
+    original: Option<&SecretMetadata>,
+) -> Result<bool, ClientError> {
+    let wanted = settings(original);
+    if wanted.description.is_none() && wanted.versions_max.is_none() && wanted.custom_metadata.is_none() {
         return Ok(true);
     }
-    let listed = client.describe_secrets(name, "").await?;
-    let found =
-        listed.iter().find(|secret| secret.metadata.name == name).map(native::options).unwrap_or_default();
+    let found = settings(client.list_secrets(name, "").await?.iter().find(|secret| secret.name == name));
     Ok((wanted.description.is_none() || wanted.description == found.description)
         && (wanted.versions_max.is_none() || wanted.versions_max == found.versions_max)
         && (wanted.custom_metadata.is_none() || wanted.custom_metadata == found.custom_metadata))
@@ -107,11 +125,12 @@ async fn write(
     client: &Client,
     name: &str,
     value: &Material,
-    options: &PutOptions,
+    original: Option<&SecretMetadata>,
     found: Option<&SecretMaterial>,
 ) -> Result<(), ClientError> {
+    let request = settings(original).with_value(value);
     match found {
-        Some(found) => client.if_unchanged(found).update_material(name, Some(value), options).await.map(drop),
-        None => client.create_material(name, value, options).await.map(drop),
+        Some(found) => client.if_unchanged(found).update_secret(name, &request).await.map(drop),
+        None => client.create_secret(&request.into_create(name)).await.map(drop),
     }
 }

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use hyperion_vault_api::material::{ChangeSecretBody, CreateSecretBody, JsonText};
+use hyperion_vault_api::material::JsonText;
 use hyperion_vault_api::rotation::{GeneratorInfo, TargetInfo};
+use hyperion_vault_api::secrets::{CreateSecretRequest, UpdateSecretRequest};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::authorize_target;
@@ -29,7 +30,7 @@ use hyperion_vault_pipeline::query::{parse_flag, parse_limit, parse_number};
 use zeroize::Zeroizing;
 
 pub(super) fn parse_new(
-    body: CreateSecretBody,
+    body: CreateSecretRequest,
     name: &SecretName,
     principal: &Principal,
 ) -> Result<NewSecret, AppError> {
@@ -56,7 +57,7 @@ pub(super) fn parse_new(
 
 /// `is_applied` means that the rotation target already has the new password.
 pub(crate) fn parse_change(
-    body: ChangeSecretBody,
+    body: UpdateSecretRequest,
     name: &SecretName,
     principal: &Principal,
     expected: Option<ExpectedVersion>,

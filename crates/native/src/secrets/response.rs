@@ -5,11 +5,8 @@ use std::collections::BTreeMap;
 use axum::http::header::{ETAG, HeaderName};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use hyperion_vault_api::history::{self, VersionEntry};
-use hyperion_vault_api::material::{SecretAnswer, ValueForm, VersionAnswer};
-use hyperion_vault_api::secrets::{MaterialText, SecretMetadata, SecretValue, VersionInfo};
+use hyperion_vault_api::history::{self, Material, SecretMaterial, VersionEntry};
+use hyperion_vault_api::secrets::{SecretMetadata, VersionInfo};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_api::written::WrittenVersion;
@@ -49,18 +46,17 @@ pub(crate) fn metadata(secret: &DescribedSecret) -> Response {
     with_etag(response, VersionTag::of(&secret.secret.id, secret.secret.current))
 }
 
-fn metadata_body(
-    DescribedSecret { secret, settings, is_readable }: &DescribedSecret,
-) -> history::DescribedSecret {
+fn metadata_body(DescribedSecret { secret, settings, is_readable }: &DescribedSecret) -> SecretMetadata {
     let entries = settings.custom_metadata.iter().map(|(key, text)| (key.to_owned(), text.to_owned()));
-    let mut response = history::DescribedSecret::new(SecretMetadata::from(secret));
-    response.versions_max = settings.versions_max.map(|number| number.get().into());
-    response.custom_metadata = entries.collect();
-    response.readable = (!is_readable).then_some(false);
-    response
+    SecretMetadata {
+        versions_max: settings.versions_max.map(|number| number.get().into()),
+        custom_metadata: entries.collect(),
+        readable: (!is_readable).then_some(false),
+        ..SecretMetadata::from(secret)
+    }
 }
 
-/// Lists the current version and those in their grace period, in the format that older clients expect.
+/// Lists the current version and those in their grace period.
 pub(super) fn live_versions(versions: &[ListedVersion]) -> Response {
     let live = versions.iter().filter(|version| version.state.is_accepted()).map(|version| VersionInfo {
         version: version.metadata.number.get(),
@@ -73,7 +69,7 @@ pub(super) fn live_versions(versions: &[ListedVersion]) -> Response {
 
 pub(super) fn all_versions(versions: &[ListedVersion], mut changes: BTreeMap<u64, ChangedKeys>) -> Response {
     let mut answers: Vec<_> = versions.iter().filter_map(version).collect();
-    for VersionAnswer { entry, .. } in &mut answers {
+    for entry in &mut answers {
         entry.keys = changes
             .remove(&entry.version)
             .map(|ChangedKeys { added, changed, removed }| history::VersionKeys { added, changed, removed });
@@ -81,7 +77,7 @@ pub(super) fn all_versions(versions: &[ListedVersion], mut changes: BTreeMap<u64
     respond::json(StatusCode::OK, &answers)
 }
 
-fn version(ListedVersion { metadata, state }: &ListedVersion) -> Option<VersionAnswer> {
+fn version(ListedVersion { metadata, state }: &ListedVersion) -> Option<VersionEntry> {
     let state = match state {
         VersionState::Current => history::VersionState::Current,
         VersionState::InGrace => history::VersionState::Grace,
@@ -90,11 +86,16 @@ fn version(ListedVersion { metadata, state }: &ListedVersion) -> Option<VersionA
         VersionState::Destroyed => history::VersionState::Destroyed,
         VersionState::Pending => return None,
     };
-    let mut entry = VersionEntry::new(metadata.number.get(), state, rfc3339(metadata.created_at));
-    entry.created_by = metadata.author.as_ref().map(ToString::to_string);
-    entry.expires_at = metadata.expires_at.map(rfc3339);
-    entry.deleted_at = metadata.deleted_at.map(rfc3339);
-    Some(VersionAnswer { entry, current: state == history::VersionState::Current })
+    Some(VersionEntry {
+        version: metadata.number.get(),
+        state,
+        created_at: rfc3339(metadata.created_at),
+        created_by: metadata.author.as_ref().map(ToString::to_string),
+        expires_at: metadata.expires_at.map(rfc3339),
+        deleted_at: metadata.deleted_at.map(rfc3339),
+        keys: None,
+        current: state == history::VersionState::Current,
+    })
 }
 
 pub(crate) fn value(status: StatusCode, opened: OpenedSecret) -> HandlerResult {
@@ -128,10 +129,10 @@ pub(super) async fn values(opened: Vec<Option<OpenedSecret>>) -> HandlerResult {
 
 fn encode_values(opened: Vec<Option<OpenedSecret>>) -> HandlerResult {
     let values = opened.into_iter().flatten().map(value_body).collect::<Result<Vec<_>, _>>()?;
-    if values.iter().map(SecretAnswer::json_bytes_max).sum::<usize>() > BATCH_RESPONSE_BYTES_MAX {
+    if values.iter().map(SecretMaterial::json_bytes_max).sum::<usize>() > BATCH_RESPONSE_BYTES_MAX {
         return Err(batch_too_large().into());
     }
-    let bytes = SecretAnswer::list_to_json(&values).map_err(AppError::internal)?;
+    let bytes = SecretMaterial::list_to_json(&values).map_err(AppError::internal)?;
     Ok(respond::secret_json(StatusCode::OK, bytes))
 }
 
@@ -142,31 +143,25 @@ fn with_etag(mut response: Response, version: VersionTag) -> Response {
     response
 }
 
-fn value_body(opened: OpenedSecret) -> Result<SecretAnswer, AppError> {
-    let (material, form) = match opened.payload {
+fn value_body(opened: OpenedSecret) -> Result<SecretMaterial, AppError> {
+    let material = match opened.payload {
         SecretPayload::Opaque(value) => match std::str::from_utf8(value.expose()) {
-            Ok(_) => (MaterialText::Opaque { value: text(&value)? }, ValueForm::Text),
-            Err(_) => (MaterialText::Opaque { value: base64(&value) }, ValueForm::Base64),
+            Ok(_) => Material::Text(text(&value)?),
+            Err(_) => Material::Bytes(Zeroizing::new(value.expose().to_vec())),
         },
-        SecretPayload::Map(json) => (MaterialText::Opaque { value: text(&json)? }, ValueForm::Map),
+        SecretPayload::Map(json) => Material::Map(text(&json)?),
         SecretPayload::UserPass { username, password } => {
-            let material = MaterialText::UserPass { username: text(&username)?, password: text(&password)? };
-            (material, ValueForm::Text)
+            Material::UserPass { username: text(&username)?, password: text(&password)? }
         }
     };
-    let secret = SecretValue {
-        name: opened.secret.name.to_string(),
-        kind: opened.secret.kind.into(),
-        format: opened.secret.format.into(),
-        version: opened.version.get(),
+    let name = opened.secret.name.to_string();
+    Ok(SecretMaterial::new(
+        name,
+        opened.secret.kind.into(),
+        opened.version.get(),
         material,
-        created_at: opened.created_at,
-    };
-    Ok(SecretAnswer { secret, form })
-}
-
-fn base64(bytes: &Plaintext) -> SecretText {
-    SecretText::new(Zeroizing::new(STANDARD.encode(bytes.expose())))
+        opened.created_at,
+    ))
 }
 
 /// Only opaque values can be binary, so invalid UTF-8 is an internal error.

@@ -1,6 +1,6 @@
 //! Invites the first admin, and tells them how to sign in.
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use hyperion_vault_admin::{Admin, Resource, USERPASS};
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::invitations::{InvitationRequest, IssuedInvitation};
@@ -25,7 +25,7 @@ pub(super) async fn invite(client: &Client, layout: &Layout, name: &str) -> anyh
         roles: vec!["admin".to_owned()],
         ..InvitationRequest::default()
     };
-    client.invite(&request).await?.context("all nodes must run this version first")
+    Ok(client.invite(&request).await?)
 }
 
 pub(super) async fn withdraw(client: &Client, name: &str) -> anyhow::Result<()> {

@@ -8,15 +8,15 @@ use std::net::{IpAddr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use hyperion_vault_api::client::Client;
-use hyperion_vault_api::cluster::{ClusterReport, MemberAnswer};
-use hyperion_vault_app_operations::cluster::{EXPECTED_NODES_SINCE, HostPort};
+use hyperion_vault_api::cluster::{ClusterInfo, MemberAnswer};
 use hyperion_vault_backup_format::bundle::Bundle;
 use hyperion_vault_commands::backup::{create_partial, persist};
 use hyperion_vault_commands::failure::with_hint;
 use hyperion_vault_commands::output::{report_error, secret};
 use hyperion_vault_commands::remote::block_on;
+use hyperion_vault_core::host_port::HostPort;
 use hyperion_vault_platform::hardening::harden_process;
 use hyperion_vault_server::config::settings_table::{NODE_ID, PEERS, TLS_CA_CERT, TLS_NAMES};
 use hyperion_vault_server::config::{Settings, read_secret_file};
@@ -50,7 +50,7 @@ pub fn write(
     let settings = layout.read_settings().context(WHERE)?;
     ensure!(!settings.is_empty(), "{} has no settings; {WHERE}", layout.settings_file().display());
     block_on(async {
-        let cluster = client.cluster_health().await.map_err(with_hint)?.report;
+        let (cluster, _) = client.cluster().await.map_err(with_hint)?;
         check_source(&settings, &cluster).with_context(|| layout.settings_file().display().to_string())?;
         let source = Draft { settings: settings.clone(), ..Draft::default() };
         if let Some(warning) = own_name::warning(&layout, &source, false) {
@@ -60,10 +60,7 @@ pub fn write(
         let address = address.to_string();
         let member = match cluster.nodes.iter().find(|node| node.id == id && node.address == address) {
             Some(node) => MemberAnswer { id, voter: node.voter },
-            None if cluster.feature_level < EXPECTED_NODES_SINCE => {
-                bail!("--join-file needs this release on every node; upgrade them first")
-            }
-            None => client.add_expected_node(id, &address).await.map_err(with_hint)?,
+            None => client.add_node(id, &address, true).await.map_err(with_hint)?,
         };
         match partial {
             Some(mut partial) => {
@@ -77,7 +74,7 @@ pub fn write(
 }
 
 /// Checks that the settings are complete, and those of a member of this cluster.
-fn check_source(settings: &Variables, cluster: &ClusterReport) -> anyhow::Result<()> {
+fn check_source(settings: &Variables, cluster: &ClusterInfo) -> anyhow::Result<()> {
     let shared_name = settings.get(TLS_NAMES.name).and_then(|names| names.split(',').next());
     let variables = settings.iter().map(|(name, value)| (name.into(), value.into()));
     let (settings, _) =
@@ -113,7 +110,7 @@ fn check_source(settings: &Variables, cluster: &ClusterReport) -> anyhow::Result
 fn pack(
     layout: &Layout,
     settings: Variables,
-    cluster: &ClusterReport,
+    cluster: &ClusterInfo,
     id: u64,
     address: &HostPort,
 ) -> anyhow::Result<Bundle> {

@@ -18,7 +18,7 @@ pub(super) async fn of_copy(client: &Client, target: &Project, from: &str) -> an
     let to = target.environment()?;
     let map = to.map();
     let everyone = format!("everyone who can read {map} will see the copied values");
-    let Some(details) = if_known(client.read_project_details(project).await)? else {
+    let Some(details) = if_known(client.read_project(project).await)? else {
         return Ok(vec![everyone]);
     };
     // The readers of a preview are not listed.
@@ -40,7 +40,7 @@ pub(super) async fn of_copy(client: &Client, target: &Project, from: &str) -> an
     Ok(warnings)
 }
 
-/// Returns `None` if the folder has not been adopted, or the server is too old.
+/// Returns `None` if the folder has not been adopted.
 fn if_known<T>(result: Result<T, ClientError>) -> anyhow::Result<Option<T>> {
     match result {
         Ok(found) => Ok(Some(found)),
@@ -50,17 +50,12 @@ fn if_known<T>(result: Result<T, ClientError>) -> anyhow::Result<Option<T>> {
 }
 
 async fn new_readers(client: &Client, project: &str, from: &str, to: &str) -> anyhow::Result<Option<String>> {
-    let listing = client.project_members(project).await.map_err(with_hint)?;
+    let listing = client.project_access(project).await.map_err(with_hint)?;
     let readers = |environment: &str| -> BTreeSet<String> {
         let effective = listing.effective.iter().filter(|it| matches!(it.level.as_str(), "read" | "write"));
-        let effective = effective.map(|it| (&it.environment, &it.kind, &it.name));
-        // An older server lists only the holders of the roles.
-        let holders = listing.access.members.iter().map(|it| (&it.environment, &it.kind, &it.name));
-        let holders =
-            holders.chain(listing.access.credentials.iter().map(|it| (&it.environment, &it.kind, &it.name)));
-        let all = effective.chain(holders.filter(|_| listing.effective.is_empty()));
-        all.filter(|(of, ..)| *of == environment)
-            .map(|(_, kind, name)| format!("{kind} {}", listing.known_as.get(name).unwrap_or(name)))
+        effective
+            .filter(|it| it.environment == environment)
+            .map(|it| format!("{} {}", it.kind, listing.known_as.get(&it.name).unwrap_or(&it.name)))
             .collect()
     };
     let mut names = Vec::from_iter(readers(to).difference(&readers(from)).cloned());

@@ -108,9 +108,9 @@ impl Impact<'_> {
             true => list_names(self.client, name).await?,
             false => Vec::new(),
         };
-        let details = match self.client.read_project_details(name).await {
+        let details = match self.client.read_project(name).await {
             Ok(details) => details,
-            // The folder has not been adopted, or the server has no projects.
+            // The folder has not been adopted.
             Err(error) if matches!(error.status(), Some(INVALID | DENIED | NOT_FOUND)) => {
                 return Ok(inheriting);
             }
@@ -134,8 +134,7 @@ impl Impact<'_> {
         let is_affected =
             |name: &String| inheriting.contains(name) || self.project.environment.as_ref() == Some(name);
         if details.project.environments.iter().any(|it| it.is_folder && is_affected(&it.name)) {
-            // An older server has no previews.
-            let mut previews = self.client.list_previews(name).await.unwrap_or_default();
+            let mut previews = self.client.list_previews(name).await.map_err(with_hint)?;
             previews.retain(|preview| is_affected(&preview.environment));
             inheriting
                 .extend(previews.iter().map(|preview| format!("{}/{}", preview.environment, preview.name)));

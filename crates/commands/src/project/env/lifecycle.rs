@@ -136,18 +136,12 @@ async fn create(client: &Client, project: &str, args: &CreateArgs) -> anyhow::Re
         );
         confirm(args.options.yes, &warning, "yes")?;
     }
-    let mut steps = Vec::new();
-    if dry_run {
-        steps.extend_from_slice(registration.steps());
-    } else if let Err(error) = registration.apply(client, &mut steps).await {
-        steps.iter().for_each(|step| report_error(&printable(step)));
-        return Err(error);
-    }
+    let mut steps = if dry_run { registration.steps().to_vec() } else { registration.apply(client).await? };
     let mut shown = None;
     if args.options.format.json {
         // As in the other commands, JSON has no steps if there was nothing to do.
         steps.retain(|_| !registration.steps().is_empty());
-        shown = client.read_project(project).await.ok();
+        shown = client.read_project(project).await.ok().map(|details| details.project);
     }
     args.options.print(&ProjectChange { dry_run, steps, warnings: registration.warnings(), project: shown })
 }

@@ -140,8 +140,8 @@ pub(super) async fn list_environments(
 ) -> anyhow::Result<()> {
     let folder = format!("{}/", project.name()?);
     let names: Vec<String> = match client.read_project(project.name()?).await {
-        Ok(found) => found.environments.into_iter().map(|environment| environment.name).collect(),
-        // The folder has not been adopted, or the server has no projects.
+        Ok(found) => found.project.environments.into_iter().map(|environment| environment.name).collect(),
+        // The folder has not been adopted.
         Err(error) if matches!(error.status(), Some(INVALID | DENIED | NOT_FOUND)) => {
             list_names(client, project.name()?).await?
         }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::{Context, ensure};
 use clap::Args;
 use hyperion_vault_api::client::{Client, ClientError};
-use hyperion_vault_api::history::PutOptions;
+use hyperion_vault_api::secrets::UpdateSecretRequest;
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::history::CustomMetadata;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
@@ -128,12 +128,12 @@ impl WriteOptions {
 
 /// A mistyped environment is an error, and is never created.
 pub(super) async fn read_stored(client: &Client, map: &str) -> anyhow::Result<Stored> {
-    let error = match client.read_material(map, None).await {
+    let error = match client.read_secret(map, None).await {
         Ok(secret) => return Stored::new(secret),
         Err(error) => error,
     };
     let is_folder = error.status() == Some(NOT_FOUND)
-        && client.list_secrets(&format!("{map}/")).await.is_ok_and(|inside| !inside.is_empty());
+        && client.list_secrets(&format!("{map}/"), "").await.is_ok_and(|inside| !inside.is_empty());
     Err(with_hint(error).context(match is_folder {
         true => {
             let mount = Some(client.mount()).filter(|mount| *mount != BUILT_IN_MOUNT);
@@ -290,15 +290,15 @@ async fn move_expiry_date(
     map: &str,
     Renamed { from, to, .. }: &Renamed,
 ) -> Result<(), ClientError> {
-    let listed = client.describe_secrets(map, "").await?;
-    let own =
-        listed.iter().filter(|secret| secret.metadata.name == map).flat_map(|secret| &secret.custom_metadata);
+    let listed = client.list_secrets(map, "").await?;
+    let own = listed.iter().filter(|secret| secret.name == map).flat_map(|secret| &secret.custom_metadata);
     let metadata = CustomMetadata::parse(own.map(|(key, text)| (key.as_str(), text.as_str())));
     let Some((_, date)) = metadata.iter().flat_map(vendor_expiry::dates).find(|(key, _)| key == from) else {
         return Ok(());
     };
-    let options = PutOptions::default().expires(from, None).expires(to, Some(date));
-    client.update_material(map, None, &options).await.map(drop)
+    let dates = [(from.to_string(), None), (to.to_string(), Some(date.to_string()))];
+    let request = UpdateSecretRequest { expires: Some(dates.into()), ..UpdateSecretRequest::default() };
+    client.update_secret(map, &request).await.map(drop)
 }
 
 pub(super) async fn edit(client: &Client, project: &Project) -> anyhow::Result<()> {

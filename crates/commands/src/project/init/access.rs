@@ -17,8 +17,8 @@ pub(super) struct Ownership(ProjectInfo);
 impl Ownership {
     pub(super) async fn read(client: &Client, project: &str) -> anyhow::Result<Option<Ownership>> {
         match client.read_project(project).await {
-            Ok(found) => Ok(found.can_manage.then_some(Ownership(found))),
-            // The project is new, or the server has no projects.
+            Ok(found) => Ok(found.project.can_manage.then_some(Ownership(found.project))),
+            // The project is new.
             Err(error) if matches!(error.status(), Some(INVALID | DENIED | NOT_FOUND)) => Ok(None),
             Err(error) => Err(with_hint(error)),
         }

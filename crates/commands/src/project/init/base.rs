@@ -10,7 +10,6 @@ use hyperion_vault_core::shell::ShellCommand;
 use super::files::{BASE, Files};
 use crate::output::{printable, report_error};
 use crate::project::change::report_new_warnings;
-use crate::project::lacks_projects;
 
 pub(super) struct Inheritance {
     project: String,
@@ -30,7 +29,7 @@ impl Inheritance {
             return None;
         }
         // The project may not exist yet.
-        let details = client.read_project_details(project).await.ok();
+        let details = client.read_project(project).await.ok();
         let path = format!("{project}/{BASE}");
         let mut environments: Vec<String> = files.environments.keys().cloned().collect();
         environments.retain(|name| {
@@ -82,7 +81,7 @@ impl Inheritance {
         format!("warning: {BASE} is not a layer yet: {reason}; an owner can add it with `{command}`")
     }
 
-    /// A failure is only a warning, because older vaults and callers who are no owners can import all the same.
+    /// A failure is only a warning, because callers who are no owners can import all the same.
     pub(super) async fn apply(&self, client: &Client) -> Vec<String> {
         let request = LayersRequest {
             environments: self.environments.clone(),
@@ -95,11 +94,7 @@ impl Inheritance {
                 change.steps
             }
             Err(error) => {
-                let reason = match lacks_projects(client, &error).await {
-                    true => "all nodes of this vault must be upgraded first".to_owned(),
-                    false => error.to_string(),
-                };
-                report_error(&printable(&self.warning(client, &reason)));
+                report_error(&printable(&self.warning(client, &error.to_string())));
                 Vec::new()
             }
         }

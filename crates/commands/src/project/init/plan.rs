@@ -159,7 +159,7 @@ impl Plan {
     ) -> anyhow::Result<()> {
         let start = steps.len();
         if self.changes.filled.is_empty() || !self.registration.steps().is_empty() {
-            self.registration.apply(client, steps).await?;
+            steps.extend(self.registration.apply(client).await?);
         }
         self.registered = start..steps.len();
         if let Some(ownership) = &self.changes.ownership {
@@ -238,7 +238,7 @@ impl Changes {
         draft: &mut Draft,
     ) -> anyhow::Result<Option<Stored>> {
         let name = &environment.name;
-        let ownership = match (client.read_material(&environment.map(), None).await, &self.ownership) {
+        let ownership = match (client.read_secret(&environment.map(), None).await, &self.ownership) {
             (Ok(secret), _) => return Stored::new(secret).map(Some),
             (Err(error), _) if error.status() == Some(NOT_FOUND) => return Ok(None),
             (Err(error), Some(ownership)) if error.status() == Some(DENIED) => ownership,

@@ -7,7 +7,7 @@ use hyperion_vault_core::shell::ShellCommand;
 use super::plan::{Content, PlannedSecret};
 use super::{ImportArgs, ToolArg};
 use crate::output::{printable, report_error};
-use crate::project::{lacks_projects, parse_environment};
+use crate::project::parse_environment;
 
 pub(super) struct Adoption {
     project: String,
@@ -42,7 +42,6 @@ impl Adoption {
                 let warnings = change.warnings.iter().map(|warning| format!("warning: {warning}"));
                 change.steps.iter().cloned().chain(warnings).collect()
             }
-            Err(error) if lacks_projects(client, &error).await => Vec::new(),
             Err(error) => vec![format!(
                 "warning: could not register the environment: {error}; an admin or owner can run `{}`",
                 ShellCommand::new("project create").arg(project).option("-e", environment)

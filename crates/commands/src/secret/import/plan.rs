@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, bail};
-use hyperion_vault_api::history::{DescribedSecret, Material};
+use hyperion_vault_api::history::Material;
+use hyperion_vault_api::secrets::SecretMetadata;
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_formats::{Entries, Entry, ImportedSecret, Variables};
@@ -15,7 +16,7 @@ use crate::collection::keeps_case;
 use crate::field::VALUE;
 
 /// The listed secrets at the destination, by name.
-pub(super) type Listing = BTreeMap<String, DescribedSecret>;
+pub(super) type Listing = BTreeMap<String, SecretMetadata>;
 
 pub(super) struct Plan {
     pub(super) secrets: Vec<PlannedSecret>,

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, anyhow, bail, ensure};
 use hyperion_vault_api::client::{Client, ClientError};
-use hyperion_vault_api::history::{Material, PutOptions, SecretMaterial};
-use hyperion_vault_api::secrets::Format;
+use hyperion_vault_api::history::{Material, SecretMaterial};
+use hyperion_vault_api::secrets::{Format, UpdateSecretRequest};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::text::map;
 use hyperion_vault_core::limits::VALUE_BYTES_MAX;
@@ -31,7 +31,8 @@ const LOGIN: &str = "a username with a password";
 pub(super) struct Step {
     pub(super) name: String,
     material: Material,
-    options: PutOptions,
+    /// Replaces the stored custom metadata.
+    custom_metadata: Option<BTreeMap<String, String>>,
     notes: BTreeMap<String, String>,
     /// A client conditional on the previewed version, or `None` if the secret is new.
     updater: Option<Client>,
@@ -62,7 +63,7 @@ pub(super) async fn prepare(
 ) -> anyhow::Result<Vec<Step>> {
     let read = bulk::run(&planned, async |secret| match listing.get(&secret.name) {
         None if planned.len() > 1 => Ok(Stored::Missing),
-        listed => read_stored(client, &secret.name, listed.map(|listed| listed.metadata.version)).await,
+        listed => read_stored(client, &secret.name, listed.map(|listed| listed.version)).await,
     });
     let read = read.await.map_err(|failed| with_hint(failed.error).context(failed.item.name.clone()))?;
     let steps = planned
@@ -77,7 +78,7 @@ async fn read_stored(
     name: &str,
     listed_version: Option<u64>,
 ) -> Result<Stored, ClientError> {
-    let error = match client.read_material(name, None).await {
+    let error = match client.read_secret(name, None).await {
         Ok(stored) => return Ok(Stored::Value(Box::new(stored))),
         Err(error) => error,
     };
@@ -99,7 +100,7 @@ impl Step {
     ) -> anyhow::Result<Step> {
         let PlannedSecret { name, mut content, notes, keep_case } = planned;
         let listed = listing.get(&name);
-        let is_login = listed.is_some_and(|listed| listed.metadata.format == Format::UserPass);
+        let is_login = listed.is_some_and(|listed| listed.format == Format::UserPass);
         check_format(&name, stored, is_login, &content)?;
         if merge && let Content::Map(entries) = content {
             content = Content::Map(merged(&name, stored, entries)?);
@@ -122,17 +123,16 @@ impl Step {
         let after = typed_fields(&name, &material)?;
         let owned = |(name, change): (&str, Change)| (name.to_owned(), change);
         let changes = before.map(|before| compare(&before, &after).into_iter().map(owned).collect());
-        let mut options = PutOptions::default();
-        if keep_case {
+        let custom_metadata = keep_case.then(|| {
             let mut metadata = listed.map(|listed| listed.custom_metadata.clone()).unwrap_or_default();
             metadata.insert(KEEP_CASE.0.to_owned(), KEEP_CASE.1.to_owned());
-            options = options.custom_metadata(metadata);
-        }
-        Ok(Step { name, material, options, notes, updater, changes })
+            metadata
+        });
+        Ok(Step { name, material, custom_metadata, notes, updater, changes })
     }
 
     pub(super) fn has_changes(&self) -> bool {
-        self.has_new_value() || self.options.custom_metadata.is_some()
+        self.has_new_value() || self.custom_metadata.is_some()
     }
 
     fn has_new_value(&self) -> bool {
@@ -159,13 +159,16 @@ impl Step {
     }
 
     pub(super) async fn apply(&self, client: &Client) -> Result<(), ClientError> {
-        let Step { name, material, options, .. } = self;
+        let mut request = UpdateSecretRequest {
+            custom_metadata: self.custom_metadata.clone(),
+            ..UpdateSecretRequest::default()
+        };
+        if self.has_new_value() {
+            request = request.with_value(&self.material);
+        }
         match &self.updater {
-            Some(updater) => updater
-                .update_material(name, self.has_new_value().then_some(material), options)
-                .await
-                .map(drop),
-            None => client.create_material(name, material, options).await.map(drop),
+            Some(updater) => updater.update_secret(&self.name, &request).await.map(drop),
+            None => client.create_secret(&request.into_create(&self.name)).await.map(drop),
         }
     }
 
@@ -178,7 +181,7 @@ impl Step {
                 "the secret already exists and was not overwritten; either it was created after the preview, or the \
                  token needs `list` on its folder in secret/metadata"
             ),
-            Some(DENIED) if self.options.custom_metadata.is_some() => {
+            Some(DENIED) if self.custom_metadata.is_some() => {
                 with_hint(error).context("--keep-case also needs permission to write the secret's metadata")
             }
             _ => with_hint(error),

@@ -1,5 +1,7 @@
 //! A cluster that runs the binary of an earlier release is upgraded one node at a time, under write load.
 
+mod other_cli;
+
 use std::time::Duration;
 
 use hyperion_vault_core::state::FEATURE_LEVEL;

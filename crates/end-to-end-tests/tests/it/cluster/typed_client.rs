@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use hyperion_vault_api::client::{Client, ClientConfig, ClientError};
-use hyperion_vault_api::secrets::{CreateSecretRequest, Kind, MaterialText, SecretValue};
+use hyperion_vault_api::history::{Material, SecretMaterial};
+use hyperion_vault_api::secrets::CreateSecretRequest;
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::state::FEATURE_LEVEL;
 use serde_json::Value;
@@ -30,27 +31,13 @@ pub(super) fn client(cluster: &Cluster, ids: &[u64], try_for_secs: u64) -> Clien
     .unwrap()
 }
 
-fn opaque_value(secret: &SecretValue) -> &str {
-    match &secret.material {
-        MaterialText::Opaque { value } => value.expose(),
-        MaterialText::UserPass { .. } => panic!("not opaque"),
-    }
+fn opaque_value(secret: &SecretMaterial) -> &str {
+    let Material::Text(value) = &secret.material else { panic!("not text") };
+    value.expose()
 }
 
-async fn create(client: &Client, name: &str) -> Result<SecretValue, ClientError> {
-    let request = CreateSecretRequest {
-        name: name.to_owned(),
-        kind: Kind::Manual,
-        value: Some(text(name)),
-        username: None,
-        password: None,
-        description: None,
-        rotation_interval_secs: None,
-        grace_period_secs: None,
-        target: None,
-        generator: None,
-    };
-    client.create_secret(&request).await
+async fn create(client: &Client, name: &str) -> Result<(), ClientError> {
+    client.create_secret(&CreateSecretRequest::new(name, &Material::Text(text(name)))).await.map(drop)
 }
 
 /// The client sends its last `X-Vault-Index`, so the next node returns the writes that the failed node acknowledged.

@@ -9,6 +9,7 @@ use hyperion_vault_core::state::content::ContentRecord;
 use super::*;
 use crate::at_rest::settled;
 use crate::leak::files_under;
+use crate::vault::ADMIN;
 
 const PAUSE: &str = "HYPERION_VAULT_PAUSE_REENCRYPT_AT";
 

@@ -56,7 +56,7 @@ async fn edit_merges_other_keys_and_names_the_author_of_a_conflict() {
     let ada = token_with_permissions(&vault, "ada", &[("update", "shop/prod")]).await;
     let put = format!("VAULT_TOKEN={ada} {}", shell_line(&["secret", "put", "shop/prod", "--field"]));
     let edit = |editor: &str| command(&vault, &["env", "edit"]).env("EDITOR", editor).output().unwrap();
-    expect_code(&edit(&format!("echo hers | {put} B; sed -i 's/^A: .*/NEW=x/'")), 0, "version 3");
+    expect_code(&edit(&format!("echo hers | {put} B; sed -i 's/^A=.*/NEW=x/'")), 0, "version 3");
     assert_eq!(data(&vault).await, json!({"B": "hers", "NEW": "x", "PORT": 1}));
     expect_code(&edit("echo 'C=pass #word' >>"), 1, "quote the value");
 

@@ -49,12 +49,8 @@ async fn a_check_succeeds_only_if_everything_was_checked() {
         1,
         &down,
     );
-    let older = serve(|_| (404, r#"{"error":"not found"}"#.to_owned())).await;
-    expect_code(
-        &status(&vault, &monitor, &format!("--check --address {older}")),
-        1,
-        "older than this client",
-    );
+    let older = serve(|_| (404, r#"{"error":"no such path"}"#.to_owned())).await;
+    expect_code(&status(&vault, &monitor, &format!("--check --address {older}")), 1, "older than the client");
 
     expect_code(&status(&vault, ADMIN, "--unsilence no_backup"), 0, "ended");
     let nodes: Value = serde_json::from_slice(&status(&vault, &monitor, "--check --json").stdout).unwrap();
