@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct AccessEvidence {
-    /// The requests and direct temporary grants that began in the period, oldest first.
+    /// The requests that had a step in the period, and the temporary grants that ran in it, oldest first.
     pub entries: Vec<EvidenceEntry>,
-    /// Why entries, steps or reads may be missing. Empty if the audit logs cover the period.
+    /// Why the report is incomplete. Empty if the audit logs cover the period, and every step is proven.
     pub gaps: Vec<String>,
 }
 
@@ -29,13 +29,20 @@ pub struct EvidenceEntry {
     pub holder: String,
     pub steps: Vec<EvidenceStep>,
     /// `granted`, `emergency`, `given_temporary`, `denied`, `withdrawn`, `pending`, `expired`, `cancelled` or `covered`.
-    /// An old request that nobody decided is `lapsed`, or `unknown` if the entry is incomplete.
+    /// An old request that nobody decided is `lapsed`. `unknown` if the decision may be missing, or is not proven.
     pub outcome: String,
     pub starts_at: Option<String>,
     /// When temporary access ended, or will end.
     pub ends_at: Option<String>,
-    pub reads: Vec<EvidenceRead>,
-    /// If `false`, steps and reads may be missing, so no `reads` means unknown.
+    /// What was read under the grant in the period.
+    pub reads: Vec<EvidenceUse>,
+    /// The writes that were not refused, including rollbacks, undeletions and the destinations of copies and moves.
+    #[serde(default)]
+    pub writes: Vec<EvidenceUse>,
+    /// The deletions of secrets or versions that were not refused, and the sources of moves.
+    #[serde(default)]
+    pub deletions: Vec<EvidenceUse>,
+    /// If `false`, a step is not proven, or steps and uses may be missing, so an empty list means unknown.
     pub is_complete: bool,
 }
 
@@ -52,16 +59,16 @@ pub struct EvidenceStep {
     /// For an end that another change caused, the audit action of that change.
     pub reason: String,
     pub duration_secs: Option<u64>,
-    /// `false` if the node never learned whether the cluster had committed the step.
+    /// `false` if the step was logged, but nothing proves that the cluster applied it.
     pub is_confirmed: bool,
 }
 
-/// What one login read of one secret under a grant.
+/// How often one login read, wrote or deleted one secret under a grant.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct EvidenceRead {
-    /// The full path at the time of the reads.
+pub struct EvidenceUse {
+    /// The full path at the time of the requests.
     pub path: String,
     pub by: String,
     pub count: u64,

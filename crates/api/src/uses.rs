@@ -2,6 +2,17 @@
 
 use serde::{Deserialize, Serialize};
 
+/// What `GET /v1/admin/access/uses` is asked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum UseQuery<'a> {
+    /// The readers of a secret, given by its name or full path.
+    Secret(&'a str),
+    /// The secrets, credentials and people with no recorded use for this long.
+    UnusedForSecs(u64),
+    /// The secrets with readers who have not fetched the current version.
+    Outdated,
+}
+
 /// `GET /v1/admin/access/uses`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -11,7 +22,6 @@ pub struct UseReport {
     /// Why uses may be missing, such as a node that did not respond.
     pub gaps: Vec<String>,
     /// Further such reasons, which an admin has acknowledged.
-    #[serde(default)]
     pub acknowledged_gaps: Vec<String>,
 }
 

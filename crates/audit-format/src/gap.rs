@@ -1,4 +1,4 @@
-//! Why a search of the nodes' logs may have missed records.
+//! Why the nodes' logs may lack records of a period.
 
 use std::fmt;
 
@@ -19,12 +19,18 @@ pub enum LogGap {
         node: u64,
         last_anchored_at: Timestamp,
     },
-    UnknownReach(u64),
     /// When another cluster's backup was restored.
     Restored(Timestamp),
     Unanswered(u64),
-    Damaged(u64),
-    /// The search reached a limit.
+    /// The first records that are damaged, deleted or replaced. Later ones may be too.
+    Damaged {
+        node: u64,
+        first: u64,
+        last: u64,
+    },
+    /// The node has records that this release cannot parse.
+    Unreadable(u64),
+    /// Reading stopped at a limit of time or memory.
     Unfinished,
 }
 
@@ -35,7 +41,9 @@ impl LogGap {
         match self {
             LogGap::Trimmed { since: until, .. } | LogGap::Restored(until) => until >= time,
             LogGap::Lost { last_anchored_at, .. } => last_anchored_at.plus(ANCHOR_INTERVAL_MAX) >= time,
-            LogGap::UnknownReach(_) | LogGap::Unanswered(_) | LogGap::Damaged(_) | LogGap::Unfinished => true,
+            LogGap::Unanswered(_) | LogGap::Damaged { .. } | LogGap::Unreadable(_) | LogGap::Unfinished => {
+                true
+            }
         }
     }
 }
@@ -51,19 +59,21 @@ impl fmt::Display for LogGap {
                 let until = time(last_anchored_at);
                 write!(f, "a log that node {node} wrote until about {until} is no longer in the cluster")
             }
-            LogGap::UnknownReach(node) => write!(
-                f,
-                "node {node} did not say how far back its log reaches: it is unreachable or runs an older release"
-            ),
             LogGap::Restored(at) => write!(
                 f,
                 "another cluster's backup was restored at {}; that cluster's logs were not searched",
                 time(at)
             ),
-            LogGap::Unanswered(node) => write!(f, "node {node} did not answer the search"),
-            LogGap::Damaged(node) => write!(f, "the log of node {node} has damaged records"),
+            LogGap::Unanswered(node) => write!(f, "node {node} did not answer, so its log was not read"),
+            LogGap::Damaged { node, first, last } => write!(
+                f,
+                "records {first} to {last} of node {node} are damaged or were deleted; run `audit verify` there"
+            ),
+            LogGap::Unreadable(node) => {
+                write!(f, "node {node} has records of a newer release; finish the upgrade")
+            }
             LogGap::Unfinished => {
-                f.write_str("the search stopped before the start of the period; choose a shorter one")
+                f.write_str("the logs have too many records to read at once; choose a shorter period")
             }
         }
     }

@@ -4,3 +4,4 @@ pub mod chain;
 pub mod export;
 pub mod gap;
 pub mod lines;
+pub mod period;

@@ -7,9 +7,10 @@ use hyperion_vault_core::identity::{IdentityId, TemporaryGrant};
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use hyperion_vault_core::policy::GrantInForce;
 use hyperion_vault_core::project::ProjectId;
+use hyperion_vault_core::state::rights::Kind;
 use serde::{Deserialize, Serialize};
 
-use crate::{AccessEffect, Action, Event, Outcome, Record};
+use crate::{AccessEffect, Action, Event, Outcome, Record, RightsItem};
 
 /// Limits the positions in one record, so that the largest batch still fits into a line.
 const POSITIONS_MAX: usize = 4_096;
@@ -33,6 +34,9 @@ pub struct AccessStep {
     /// The temporary grants that the step gave.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub gave: Vec<GivenGrant>,
+    /// Set in a further record after the cluster has committed the step. The first one precedes the proposal.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub applied: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,13 +50,56 @@ pub struct GivenGrant {
     pub until: String,
 }
 
-/// What a read took from the environment and the layers of one of the caller's temporary grants.
+/// What a request read or changed in the environment and the layers of one of the caller's temporary grants.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantUse {
+    /// [`GrantUse::FURTHER`] if the record has no room for the remaining grants.
     pub id: String,
     /// Positions in the record's `secrets`. Empty if the record has only a `name`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<usize>,
+}
+
+/// What a request does with a secret.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum UseKind {
+    /// Returns its value, or puts that where the caller may be able to read it later.
+    Read,
+    Write,
+    Deletion,
+}
+
+impl UseKind {
+    /// Returns what `action` does with the secret at this position of its record.
+    fn all_of(action: Action, position: usize) -> &'static [UseKind] {
+        match (action, position) {
+            (Action::SecretRead | Action::SecretBatchRead, _) | (Action::SecretCopy, 0) => &[UseKind::Read],
+            (Action::SecretMove, 0) => &[UseKind::Read, UseKind::Deletion],
+            (
+                Action::SecretCopy
+                | Action::SecretMove
+                | Action::SecretCreate
+                | Action::SecretUpdate
+                | Action::SecretPatch
+                | Action::SecretRollBack
+                | Action::SecretRotate
+                | Action::SecretPrepare
+                | Action::SecretImport
+                | Action::SecretUndelete
+                | Action::SecretUndeleteVersions
+                | Action::SecretSetMetadata,
+                _,
+            ) => &[UseKind::Write],
+            (
+                Action::SecretDelete
+                | Action::SecretDeleteVersions
+                | Action::SecretDestroyVersions
+                | Action::SecretPurge,
+                _,
+            ) => &[UseKind::Deletion],
+            _ => &[],
+        }
+    }
 }
 
 impl AccessStep {
@@ -78,6 +125,7 @@ impl AccessStep {
             duration_secs: event.duration.map(|duration| duration.get()),
             request: event.request.clone(),
             gave: gave.collect(),
+            applied: false,
         }
     }
 
@@ -89,55 +137,72 @@ impl AccessStep {
 }
 
 impl GrantUse {
-    /// Returns nothing unless the event returned a value, or put it where the caller may be able to read it later.
+    /// Stands for grants that a record does not list.
+    pub const FURTHER: &str = "more";
+
+    /// A change names its grants whatever its outcome, so that a correction is found with the record that it corrects.
     pub(super) fn all_of(event: &Event) -> Vec<GrantUse> {
-        if event.grants.is_empty()
-            || event.outcome != Outcome::Ok
-            || event.effect == Some(AccessEffect::Undisclosed)
-        {
+        if event.grants.is_empty() {
             return Vec::new();
         }
-        let secrets = event.secrets.iter().enumerate();
-        let read: Vec<_> = match event.action {
-            Action::SecretRead | Action::SecretBatchRead => {
-                secrets.filter(|(_, it)| it.version.is_some()).collect()
-            }
-            // The second is the destination.
-            Action::SecretCopy | Action::SecretMove => secrets.take(1).collect(),
-            _ => return Vec::new(),
-        };
-        let mount = event.mount.as_deref();
+        let is_read = matches!(event.action, Action::SecretRead | Action::SecretBatchRead);
+        if is_read && (event.outcome != Outcome::Ok || event.effect == Some(AccessEffect::Undisclosed)) {
+            return Vec::new();
+        }
+        let listed = event.secrets.iter().enumerate().filter(|(_, it)| !is_read || it.version.is_some());
         let only = event
             .name
             .as_deref()
             .filter(|_| event.secrets.is_empty() && event.action != Action::SecretBatchRead);
         let use_of = |grant: &GrantInForce| {
-            let covers = |name: &str| grant.covers(&full_path(mount, name));
-            let secrets = Vec::from_iter(read.iter().filter(|(_, it)| covers(&it.name)).map(|(at, _)| *at));
-            (!secrets.is_empty() || only.is_some_and(covers))
+            let covers = |position: usize, name: &str| {
+                UseKind::all_of(event.action, position).first().is_some_and(|kind| {
+                    grant.covers(&full_path(event.mount.as_deref(), name), *kind != UseKind::Read)
+                })
+            };
+            let secrets =
+                Vec::from_iter(listed.clone().filter(|(at, it)| covers(*at, &it.name)).map(|(at, _)| at));
+            (!secrets.is_empty() || only.is_some_and(|name| covers(0, name)))
                 .then(|| GrantUse { id: grant.id.to_string(), secrets })
         };
         let mut positions = 0;
-        let fits = |used: &GrantUse| {
+        let mut uses = Vec::new();
+        for used in event.grants.iter().filter_map(use_of) {
             positions += used.secrets.len() + used.id.len();
-            positions <= POSITIONS_MAX
-        };
-        event.grants.iter().filter_map(use_of).take_while(fits).collect()
+            if positions > POSITIONS_MAX {
+                uses.push(GrantUse { id: GrantUse::FURTHER.to_owned(), secrets: Vec::new() });
+                break;
+            }
+            uses.push(used);
+        }
+        uses
     }
 }
 
 impl Record {
-    /// Returns the full paths of what was read under one of the record's `grants`.
-    pub fn read_under<'a>(&'a self, used: &'a GrantUse) -> impl Iterator<Item = String> + 'a {
-        let listed = used.secrets.iter().filter_map(|at| Some(&self.secrets.get(*at)?.name));
-        let only = self.name.iter().filter(|_| used.secrets.is_empty());
-        listed.chain(only).map(|name| full_path(self.mount.as_deref(), name))
+    /// Returns what was done under one of the record's `grants`, each with the full path of the secret.
+    pub fn uses_under<'a>(&'a self, used: &'a GrantUse) -> impl Iterator<Item = (UseKind, String)> + 'a {
+        let listed = used.secrets.iter().filter_map(|at| Some((*at, &self.secrets.get(*at)?.name)));
+        let only = self.name.iter().filter(|_| used.secrets.is_empty()).map(|name| (0, name));
+        listed.chain(only).flat_map(move |(at, name)| {
+            let kinds = UseKind::all_of(self.action, at).iter();
+            kinds.map(move |kind| (*kind, full_path(self.mount.as_deref(), name)))
+        })
     }
 
-    /// Whether it is a step of a request, changes a temporary right, or uses one.
+    /// Whether it is a step of a request, or gives or ends a temporary grant.
+    #[must_use]
+    pub fn changes_temporary_access(&self) -> bool {
+        let is_grant = |right: &RightsItem| right.is(Kind::Role) && right.until.is_some();
+        let mut changes =
+            self.rights.iter().filter(|it| it.holder.is(Kind::Entity) || it.holder.is(Kind::Group));
+        self.access.is_some()
+            || changes.any(|change| change.added.iter().chain(&change.removed).any(is_grant))
+    }
+
+    /// Whether it changes temporary access, or uses it.
     pub(super) fn is_evidence(&self) -> bool {
-        let mut rights = self.rights.iter().flat_map(|change| change.added.iter().chain(&change.removed));
-        self.access.is_some() || !self.grants.is_empty() || rights.any(|right| right.until.is_some())
+        self.changes_temporary_access() || !self.grants.is_empty()
     }
 }
 

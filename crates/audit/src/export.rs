@@ -1,9 +1,11 @@
-//! Supplies this node's part of an export. [`hyperion_vault_audit_format::export`] verifies the file.
+//! Supplies this node's records of a period. [`hyperion_vault_audit_format::period`] decides whether they are complete.
 
 use std::io::{self, BufReader, Seek, SeekFrom};
 use std::path::Path;
 
+use hyperion_vault_audit_format::period::Stretch;
 use hyperion_vault_core::time::Timestamp;
+use memchr::memmem::Finder;
 use serde::{Deserialize, Serialize};
 
 use crate::chain::{LINE_BYTES_MAX, check};
@@ -14,6 +16,22 @@ use crate::{AuditLog, Query, Record};
 
 /// Any line fits, and a page stays below the size limit for peer messages even if JSON escapes every byte.
 const PAGE_BYTES_MAX: usize = LINE_BYTES_MAX;
+const PAGE_STRETCHES_MAX: usize = 64;
+/// Bounds the time for a page that leaves out most lines.
+const SCAN_BYTES_MAX: usize = 64 << 20;
+const READ_BUFFER_BYTES: usize = 128 << 10;
+/// Every line for which [`Record::is_evidence`] holds has one of these, so the others need no parsing.
+const EVIDENCE_FIELDS: [&str; 3] = [r#""access":{"#, r#""grants":["#, r#""until":""#];
+
+/// Which lines of a log to return.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LineSelection {
+    #[default]
+    All,
+    /// See [`Record::is_evidence`].
+    Evidence,
+}
 
 /// The records that enclose a period. Nodes exchange it as JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,10 +44,13 @@ pub struct Enclosure {
     pub until_ms: u64,
 }
 
-/// Consecutive lines of the log, with their hashes. Nodes exchange it as JSON.
+/// Lines of the log in their order, with their hashes. Nodes exchange it as JSON.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct LinePage {
     pub lines: Vec<String>,
+    /// The intact records that the page covers, whether or not they were selected.
+    #[serde(default)]
+    pub stretches: Vec<Stretch>,
     /// The first record of the next page, if there is one.
     pub next: Option<u64>,
 }
@@ -72,33 +93,50 @@ impl AuditLog {
     }
 
     /// Returns the first page of the intact lines from record `first` through `last`.
-    pub async fn lines(&self, first: u64, last: u64) -> io::Result<LinePage> {
+    pub async fn lines(&self, first: u64, last: u64, selection: LineSelection) -> io::Result<LinePage> {
         // Later records may still be rolled back.
         let last = last.min(self.head().seq);
         let path = self.path().to_owned();
-        tokio::task::spawn_blocking(move || read_lines(&path, first, last)).await.map_err(io::Error::other)?
+        tokio::task::spawn_blocking(move || read_lines(&path, first, last, selection))
+            .await
+            .map_err(io::Error::other)?
     }
 }
 
-fn read_lines(active: &Path, mut next: u64, last: u64) -> io::Result<LinePage> {
+fn read_lines(active: &Path, mut next: u64, last: u64, selection: LineSelection) -> io::Result<LinePage> {
     let Files { segments, newest } = Files::of(active)?;
     let skipped = segments.iter().rposition(|segment| segment.first_seq <= next).unwrap_or(0);
     let mut page = LinePage::default();
     let mut bytes = 0;
+    let mut scanned_bytes = 0;
+    let fields = EVIDENCE_FIELDS.map(Finder::new);
+    // The receiver must learn of a line that cannot be parsed.
+    let is_evidence = |line: &[u8]| {
+        fields.iter().any(|field| field.find(line).is_some())
+            && serde_json::from_slice::<Record>(line).map_or(true, |record| record.is_evidence())
+    };
     for file in segments.iter().skip(skipped).map(|segment| open(&segment.path)).chain([Ok(newest)]) {
         let Some(mut file) = file? else { continue };
         let start = end_of_records_before(&file, file.metadata()?.len(), next)?;
         file.seek(SeekFrom::Start(start.unwrap_or(0)))?;
-        let mut lines = ForwardLines::new(BufReader::new(file));
+        let mut lines = ForwardLines::new(BufReader::with_capacity(READ_BUFFER_BYTES, file));
         while let Some(line) = lines.next()? {
             let Line::Complete(line) = line else { continue };
             let Some(link) = check(line).ok().filter(|link| link.seq >= next) else { continue };
-            bytes += line.len();
-            if link.seq > last || bytes > PAGE_BYTES_MAX {
+            let is_selected = selection == LineSelection::All || is_evidence(line);
+            bytes += if is_selected { line.len() } else { 0 };
+            scanned_bytes += line.len();
+            let is_full = bytes > PAGE_BYTES_MAX
+                || scanned_bytes > SCAN_BYTES_MAX
+                || page.stretches.len() == PAGE_STRETCHES_MAX;
+            if link.seq > last || is_full {
                 page.next = Some(link.seq).filter(|seq| *seq <= last);
                 return Ok(page);
             }
-            page.lines.push(String::from_utf8_lossy(line).into_owned());
+            if is_selected {
+                page.lines.push(String::from_utf8_lossy(line).into_owned());
+            }
+            Stretch::append(&mut page.stretches, link);
             next = link.seq.saturating_add(1);
         }
     }

@@ -193,8 +193,6 @@ fn exact_needles(query: &Query) -> Needles {
         (None, _) => {}
     }
     needles.require_one_of(query.rights_only.then(|| r#""rights":["#.to_owned()));
-    let evidence = [r#""access":{"#, r#""grants":["#, r#""until":""#];
-    needles.require_one_of(evidence.into_iter().filter(|_| query.evidence_only).map(str::to_owned));
     // Records name some actors with this prefix, and some without.
     needles
         .require_one_of(query.actor.iter().map(|actor| format!("{}\"", actor.trim_start_matches("token:"))));
@@ -324,7 +322,6 @@ mod tests {
         let others = [
             Query { actions: vec![Action::SecretRead], ..Query::default() },
             Query { rights_only: true, ..Query::default() },
-            Query { evidence_only: true, ..Query::default() },
             Query { outcomes: vec![Outcome::Denied], ..Query::default() },
             Query { from: Some(Timestamp::from_unix_ms(6)), ..Query::default() },
             Query { to: Some(Timestamp::from_unix_ms(5)), ..Query::default() },
@@ -390,7 +387,7 @@ mod tests {
             let record = Record {
                 actor: actor.clone(),
                 entity: Some(EntityRecord { id: "id".to_owned(), name: "Ada".to_owned(), login: login.clone() }),
-                secrets: vec![BatchSecret { name: in_batch.clone(), version: None }],
+                secrets: vec![BatchSecret { name: in_batch.clone(), version: None, uid: None }],
                 mount,
                 ..record(&name)
             };

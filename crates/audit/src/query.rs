@@ -60,8 +60,6 @@ pub struct Query {
     /// Only changes of rights, except the beginning and end of sessions. With this, `name` and `about` also match the
     /// holders and the rights.
     pub rights_only: bool,
-    /// Only the steps of access requests, the grants of owners, changes of temporary rights, and reads under those.
-    pub evidence_only: bool,
     /// Exact resource name or full path. Also matches secrets within a batch, and the serial number and names of a certificate.
     pub name: Option<String>,
     /// Exact mount path. `secret` matches the records that name no mount.
@@ -95,7 +93,6 @@ impl Default for Query {
             aliases: Vec::new(),
             holders: Vec::new(),
             rights_only: false,
-            evidence_only: false,
             name: None,
             mount: None,
             about: String::new(),
@@ -137,7 +134,6 @@ impl Query {
                 names_person(record, person) || self.names_alias(record) || self.changes_holder(record)
             })
             && (!self.rights_only || record.rights.iter().any(|change| !change.holder.is(Kind::Session)))
-            && (!self.evidence_only || record.is_evidence())
             && self.matches_name_and_mount(record)
             && (self.actions.is_empty() || self.actions.contains(&record.action))
             && (self.outcomes.is_empty() || self.outcomes.contains(&record.outcome))

@@ -5,8 +5,7 @@ use hyperion_vault_api::evidence as wire;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app_governance::owners::Owners;
 use hyperion_vault_app_governance::people::People;
-use hyperion_vault_app_operations::audit::trails::{AuditTrails, EvidenceEntry, EvidenceRead, EvidenceStep};
-use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_app_operations::audit::trails::{AuditTrails, EvidenceEntry, EvidenceStep, EvidenceUse};
 use hyperion_vault_pipeline::{Call, respond};
 
 use crate::HandlerResult;
@@ -20,10 +19,12 @@ pub(crate) async fn list(
 ) -> HandlerResult {
     let caller = call.principal()?;
     let [project, from, to] = call.query(["project", "from", "to"])?;
-    let from = parse_time("from", from.as_deref())?.unwrap_or(Timestamp::EPOCH);
+    let from = parse_time("from", from.as_deref())?;
     let to = parse_time("to", to.as_deref())?;
     project.iter().for_each(|project| call.audit.set_name(project));
-    let found = trails.evidence(owners, people, &caller, project.as_deref(), (from, to)).await?;
+    let found = trails
+        .evidence(owners, people, &caller, project.as_deref(), from..to, call.audit.request_id())
+        .await?;
     let mut body = wire::AccessEvidence::default();
     body.entries = found.entries.into_iter().map(entry).collect();
     body.gaps = found.gaps;
@@ -43,7 +44,9 @@ fn entry(found: EvidenceEntry) -> wire::EvidenceEntry {
     found.outcome.unwrap_or(undecided).clone_into(&mut entry.outcome);
     entry.starts_at = found.starts_at.map(rfc3339);
     entry.ends_at = found.ends_at.map(rfc3339);
-    entry.reads = found.reads.into_iter().map(read).collect();
+    entry.reads = found.reads.into_iter().map(used).collect();
+    entry.writes = found.writes.into_iter().map(used).collect();
+    entry.deletions = found.deletions.into_iter().map(used).collect();
     entry.is_complete = found.is_complete;
     entry
 }
@@ -59,12 +62,12 @@ fn step(found: EvidenceStep) -> wire::EvidenceStep {
     step
 }
 
-fn read(found: EvidenceRead) -> wire::EvidenceRead {
-    let mut read = wire::EvidenceRead::default();
-    read.path = found.path;
-    read.by = found.by;
-    read.count = found.count;
-    read.first_at = rfc3339(found.first_at);
-    read.last_at = rfc3339(found.last_at);
-    read
+fn used(found: EvidenceUse) -> wire::EvidenceUse {
+    let mut used = wire::EvidenceUse::default();
+    used.path = found.path;
+    used.by = found.by;
+    used.count = found.count;
+    used.first_at = rfc3339(found.first_at);
+    used.last_at = rfc3339(found.last_at);
+    used
 }

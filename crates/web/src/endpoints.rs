@@ -93,7 +93,7 @@ endpoints! {
     PageDeleteFolder    POST "/ui/delete-folder/{name}/" 303 Applied    Token   SecretDelete        folder::delete,
     PageTarget          GET  "/ui/target/{name}"       200 Applied      Token   SecretVersions      target::show,
     PageTargetDo        POST "/ui/target/{name}"       303 Applied      Token   SecretUpdate        target::submit,
-    PageCompare         GET  "/ui/compare"             200 Applied      Token   SecretBatchRead     compare::show,
+    PageCompare         GET  "/ui/compare"             200 Applied      Token   SecretList          compare::show,
     PageCompareDo       POST "/ui/compare"             303 Applied      Token   SecretPatch         compare::submit,
     PageNewProject      GET  "/ui/new-project"         200 Applied      Token   ProjectRead         lifecycle::new,
     PageCreateProject   POST "/ui/new-project"         303 Applied      Token   ProjectWrite        lifecycle::create,

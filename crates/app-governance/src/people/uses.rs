@@ -4,7 +4,6 @@
 mod credentials;
 mod people;
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -80,12 +79,6 @@ impl Usable {
     }
 }
 
-impl From<Place> for Usable {
-    fn from(place: Place) -> Usable {
-        Usable::At(place)
-    }
-}
-
 pub struct UsedItem {
     pub place: Usable,
     /// What to show in place of the ID of a person.
@@ -120,6 +113,12 @@ pub struct SecretReader {
     pub at: Timestamp,
 }
 
+impl SecretReader {
+    fn new(name: String, kind: &'static str, at: Timestamp) -> SecretReader {
+        SecretReader { label: name.clone(), name, kind, version: None, is_outdated: false, at }
+    }
+}
+
 impl UseState {
     #[must_use]
     pub const fn as_str(self) -> &'static str {
@@ -132,17 +131,11 @@ impl UseState {
 }
 
 impl UsedItem {
-    fn new(
-        place: impl Into<Usable>,
-        kind: &str,
-        created_at: Timestamp,
-        last_used_at: Option<Timestamp>,
-    ) -> UsedItem {
-        let kind = kind.to_owned();
+    fn new(place: Usable, kind: &str, created_at: Timestamp, last_used_at: Option<Timestamp>) -> UsedItem {
         UsedItem {
-            place: place.into(),
+            place,
             label: None,
-            kind,
+            kind: kind.to_owned(),
             state: UseState::Used,
             created_at,
             last_used_at,
@@ -155,94 +148,73 @@ impl UsedItem {
 impl People {
     /// # Errors
     /// [`AppError::NotFound`] if the query names a secret that does not exist.
-    pub async fn uses(&self, permit: impl Into<ReviewPermit>, mut query: UseQuery) -> Result<Uses, AppError> {
-        if let UseQuery::Secret(_, text) = &query
-            && FullPath::is_full(text)
-        {
-            let path =
-                FullPath::parse(text).map_err(|error| AppError::Invalid(format!("a full path {error}")))?;
-            let Resolved::Kv { mount, name } = self.secret_mounts.resolve(&path)? else {
-                return Err(AppError::Invalid(format!("no KV mount contains {path}")));
-            };
-            query = UseQuery::Secret(mount, name.to_owned());
-        }
-        let has_rotations = self.concerns_rotations(&query)?;
-        let mut uses = match query {
-            UseQuery::Secret(mount, name) => {
-                let answer = move |snapshot: &UsageSnapshot| snapshot.with_rotations(&mount, &name);
-                self.page_of_uses(has_rotations, answer).await?
+    pub async fn uses(&self, permit: impl Into<ReviewPermit>, query: UseQuery) -> Result<Uses, AppError> {
+        match query {
+            UseQuery::Secret(mount, text) => {
+                let (mount, secret) = self.find_secret(mount, &text)?;
+                // Finding the rotations reads every automatic secret, and they log in only with this format.
+                let has_rotations = secret.format == SecretFormat::UserPass;
+                self.report_uses(PAGE_WAIT, has_rotations, move |it| it.of_secret(&mount, &secret)).await
             }
             UseQuery::UnusedFor(period) => {
                 let known = Box::pin(self.known_people(permit.into())).await?;
-                let snapshot = self.usage_snapshot(REPORT_WAIT, has_rotations).await?;
-                let start = snapshot.now.minus_ms(period.get().saturating_mul(1_000));
-                snapshot.answer(move |snapshot| snapshot.unused_since(start, known)).await?
+                self.report_uses(REPORT_WAIT, true, move |it| it.unused_for(period, &known)).await
             }
-            UseQuery::Outdated => {
-                self.usage_snapshot(REPORT_WAIT, has_rotations).await?.answer(UsageSnapshot::outdated).await?
-            }
-        };
-        uses.items.sort_by(|one, other| one.place.cmp(&other.place));
-        self.with_labels(uses)
-    }
-
-    fn with_labels(&self, mut uses: Uses) -> Result<Uses, AppError> {
-        let readers = uses.items.iter_mut().flat_map(|item| &mut item.readers);
-        self.review.label_logins(readers.map(|reader| &mut reader.label))?;
-        Ok(uses)
+            UseQuery::Outdated => self.report_uses(REPORT_WAIT, false, UsageSnapshot::outdated).await,
+        }
     }
 
     /// Returns the readers of each secret in a project's folder.
     pub async fn project_readers(&self, permit: &ProjectPermit) -> Result<Uses, AppError> {
         let mount = permit.caller().mount.clone();
         let prefix = format!("{}/", permit.folder().as_str());
-        let answer = move |snapshot: &UsageSnapshot| snapshot.of_folder(&mount, &prefix);
-        self.with_labels(self.page_of_uses(true, answer).await?)
-    }
-
-    /// Answers without the latest repeated reads of busy nodes, unless one of them could add a reader.
-    async fn page_of_uses<F>(&self, has_rotations: bool, answer: F) -> Result<Uses, AppError>
-    where
-        F: Fn(&UsageSnapshot) -> Result<Uses, AppError> + Clone + Send + 'static,
-    {
-        let first_answer = answer.clone();
-        let if_certain = move |snapshot: &UsageSnapshot| snapshot.if_certain(first_answer(snapshot)?);
-        let snapshot = self.usage_snapshot(PAGE_WAIT, has_rotations).await?;
-        if let Some(uses) = snapshot.answer(if_certain).await? {
-            return Ok(uses);
-        }
-        let snapshot = self.usage_snapshot(REPORT_WAIT, has_rotations).await?;
-        snapshot.answer(answer).await
+        self.report_uses(PAGE_WAIT, true, move |it| it.of_folder(&mount, &prefix)).await
     }
 
     pub(super) fn kv_mounts(&self) -> Result<Vec<Mount>, AppError> {
         Ok(self.secret_mounts.enabled()?.iter().map(KvMount::mount).chain([Mount::default()]).collect())
     }
 
-    /// Whether the query needs to know which secrets rotations log in with. Finding those reads every automatic secret,
-    /// so it is skipped for a secret that is not a username and password.
-    fn concerns_rotations(&self, query: &UseQuery) -> Result<bool, AppError> {
-        Ok(match query {
-            UseQuery::Secret(mount, name) => {
-                let Ok(name) = mount.name(name) else { return Ok(false) };
-                secrets::get(&*self.replica.view(), &name)?
-                    .is_none_or(|secret| secret.format == SecretFormat::UserPass)
-            }
-            UseQuery::UnusedFor(_) => true,
-            UseQuery::Outdated => false,
-        })
+    /// Finds a secret, or else the one that was last deleted, by its name in `mount` or by its full path.
+    fn find_secret(&self, mount: Mount, text: &str) -> Result<(Mount, Secret), AppError> {
+        if FullPath::is_full(text) {
+            let path =
+                FullPath::parse(text).map_err(|error| AppError::Invalid(format!("a full path {error}")))?;
+            let Resolved::Kv { mount, name } = self.secret_mounts.resolve(&path)? else {
+                return Err(AppError::Invalid(format!("no KV mount contains {path}")));
+            };
+            return self.find_secret(mount, name);
+        }
+        let name = mount.name(text).map_err(|error| AppError::Invalid(format!("name {error}")))?;
+        let view = self.replica.view();
+        let secret = match secrets::get(&*view, &name)? {
+            Some(secret) => Some(secret),
+            None => secrets::deleted_by_name(&*view, &name, None, 1)?.pop(),
+        };
+        Ok((mount, Secret { name, ..secret.ok_or(AppError::NotFound("secret not found"))? }))
     }
 
-    async fn usage_snapshot(
+    /// A short `wait` leaves out the latest repeated reads of busy nodes.
+    async fn report_uses(
         &self,
-        wait_max: Duration,
+        wait: Duration,
         has_rotations: bool,
-    ) -> Result<UsageSnapshot, AppError> {
-        let recorded = self.record.current(wait_max).await?;
+        answer: impl FnOnce(&UsageSnapshot) -> Result<Uses, AppError> + Send + 'static,
+    ) -> Result<Uses, AppError> {
+        let snapshot = self.usage_snapshot(wait, has_rotations).await?;
+        let mut uses =
+            tokio::task::spawn_blocking(move || answer(&snapshot)).await.map_err(AppError::internal)??;
+        uses.items.sort_by(|one, other| one.place.cmp(&other.place));
+        let readers = uses.items.iter_mut().flat_map(|item| &mut item.readers);
+        self.review.label_logins(readers.map(|reader| &mut reader.label))?;
+        Ok(uses)
+    }
+
+    async fn usage_snapshot(&self, wait: Duration, has_rotations: bool) -> Result<UsageSnapshot, AppError> {
+        let recorded = self.record.current(wait).await?;
         let mut rotations = Rotations::new();
         if has_rotations {
-            let view = self.replica.view();
-            each_rotation(&view, |login, rotated| {
+            each_rotation(&self.replica.view(), |login, rotated| {
                 rotations.entry(login.clone()).or_default().push((rotated.name.clone(), rotated.updated_at));
             })
             .await?;
@@ -256,7 +228,6 @@ impl People {
             restored_at: recorded.restores()?.iter().map(|at| at.time).max(),
             recorded,
             mounts: self.kv_mounts()?,
-            logins: RefCell::default(),
         })
     }
 }
@@ -264,7 +235,7 @@ impl People {
 /// For each login secret, the secrets that are rotated with it and the times of their last changes.
 type Rotations = BTreeMap<SecretName, Vec<(SecretName, Timestamp)>>;
 
-/// The state and the access record from which one query is answered.
+/// The state and the access record from which one query is answered. Its methods block.
 struct UsageSnapshot {
     rotations: Rotations,
     view: View,
@@ -272,66 +243,30 @@ struct UsageSnapshot {
     recorded: Recorded,
     mounts: Vec<Mount>,
     restored_at: Option<Timestamp>,
-    /// Whether each reader that was looked up can still log in.
-    logins: RefCell<BTreeMap<Reader, bool>>,
 }
 
 impl UsageSnapshot {
-    /// Runs a query on a thread that may block.
-    async fn answer<T: Send + 'static>(
-        self,
-        query: impl FnOnce(&UsageSnapshot) -> Result<T, AppError> + Send + 'static,
-    ) -> Result<T, AppError> {
-        tokio::task::spawn_blocking(move || query(&self)).await.map_err(AppError::internal)?
-    }
-
-    /// Returns `None` if a reader may be missing without the report saying so.
-    fn if_certain(&self, uses: Uses) -> Result<Option<Uses>, AppError> {
-        // The report names a node that did not respond, and asking it again would only delay the page.
-        if !self.recorded.coverage.unreachable.is_empty() {
-            return Ok(Some(uses));
-        }
-        for item in &uses.items {
-            if self.recorded.may_lack_readers(&item.place.id(), item.created_at)? {
-                return Ok(None);
-            }
-        }
-        Ok(Some(uses))
-    }
-
-    fn of_secret(&self, mount: &Mount, name: &str) -> Result<Uses, AppError> {
-        let name = mount.name(name).map_err(|error| AppError::Invalid(format!("name {error}")))?;
-        let secret = match secrets::get(&*self.view, &name)? {
-            Some(secret) => Some(secret),
-            None => secrets::deleted_by_name(&*self.view, &name, None, 1)?.pop(),
-        };
-        let secret = Secret { name, ..secret.ok_or(AppError::NotFound("secret not found"))? };
-        let mut item = self.secret_item(mount, &secret)?;
-        item.readers = self.readers(&item.place.id(), &secret, secret.created_at)?;
-        let gaps = self.gaps(secret.created_at);
+    fn with_readers(&self, mount: &Mount, secret: &Secret) -> Result<UsedItem, AppError> {
+        let mut item = self.secret_item(mount, secret)?;
+        item.readers = self.readers(&item.place.id(), secret, secret.created_at)?;
         if item.last_used_at.is_none() && !self.rotations.contains_key(&secret.name) {
-            item.state = gaps.without_use();
+            item.state = self.gaps(secret.created_at).without_use();
         }
-        Ok(Uses { items: vec![item], ..gaps })
+        Ok(item)
     }
 
-    /// Like [`Self::of_secret`], but also lists the rotations that log in with the secret. They may be outside its
-    /// project, so the report for owners does not use this.
-    fn with_rotations(&self, mount: &Mount, name: &str) -> Result<Uses, AppError> {
-        let mut uses = self.of_secret(mount, name)?;
-        let rotations = self.rotations.get(&mount.name(name).map_err(AppError::internal)?);
-        if let Some((item, rotations)) = uses.items.first_mut().zip(rotations) {
-            item.readers.extend(rotations.iter().map(|(rotated, at)| SecretReader {
-                name: format!("rotation of {}", rotated.as_str()),
-                label: format!("rotation of {}", rotated.as_str()),
-                kind: "rotation",
-                version: None,
-                is_outdated: false,
-                at: *at,
-            }));
-            item.readers.sort_by_key(|reader| std::cmp::Reverse(reader.at));
+    /// Also lists the rotations that log in with the secret. They may be outside its project, so owners don't get them.
+    fn of_secret(&self, mount: &Mount, secret: &Secret) -> Result<Uses, AppError> {
+        let mut item = self.with_readers(mount, secret)?;
+        for (rotated, at) in self.rotations.get(&secret.name).into_iter().flatten() {
+            item.readers.push(SecretReader::new(
+                format!("rotation of {}", rotated.as_str()),
+                "rotation",
+                *at,
+            ));
         }
-        Ok(uses)
+        item.readers.sort_by_key(|reader| std::cmp::Reverse(reader.at));
+        Ok(Uses { items: vec![item], ..self.gaps(secret.created_at) })
     }
 
     fn of_folder(&self, mount: &Mount, prefix: &str) -> Result<Uses, AppError> {
@@ -339,20 +274,19 @@ impl UsageSnapshot {
         let mut items = Vec::new();
         let extent = scan_secrets(&*self.view, scope).visit_up_to(FOLDER_SECRETS_MAX, |secret| {
             if secret.is_readable(self.now) {
-                items.extend(self.of_secret(mount, secret.name.as_str())?.items);
+                items.push(self.with_readers(mount, &secret)?);
             }
             Ok(())
         })?;
         let mut uses = self.gaps(items.iter().map(|item| item.created_at).min().unwrap_or(self.now));
-        uses.gaps.extend(
-            (!extent.is_complete())
-                .then(|| format!("only the first {FOLDER_SECRETS_MAX} secrets were examined")),
-        );
+        if !extent.is_complete() {
+            uses.gaps.push(format!("only the first {FOLDER_SECRETS_MAX} secrets were examined"));
+        }
         Ok(Uses { items, ..uses })
     }
 
-    fn unused_since(&self, start: Timestamp, known: KnownPeople) -> Result<Uses, AppError> {
-        let is_partial = known.is_partial;
+    fn unused_for(&self, period: Seconds, known: &KnownPeople) -> Result<Uses, AppError> {
+        let start = self.now.minus_ms(period.get().saturating_mul(1_000));
         let mut items = self.credentials(start)?;
         items.extend(self.people(start, known)?);
         self.each_secret(|mount, secret| {
@@ -368,9 +302,9 @@ impl UsageSnapshot {
         for item in &mut items {
             item.state = uses.without_use();
         }
-        uses.gaps.extend(
-            is_partial.then(|| "there are too many entities or tokens to examine every person".to_owned()),
-        );
+        if known.is_partial {
+            uses.gaps.push("there are too many entities or tokens to examine every person".to_owned());
+        }
         Ok(Uses { items, ..uses })
     }
 
@@ -423,7 +357,7 @@ impl UsageSnapshot {
         let last = self.recorded.last_read(&place.id(), secret.created_at)?;
         Ok(UsedItem {
             version: Some(secret.current.get()),
-            ..UsedItem::new(place, "secret", secret.created_at, last)
+            ..UsedItem::new(Usable::At(place), "secret", secret.created_at, last)
         })
     }
 
@@ -442,31 +376,20 @@ impl UsageSnapshot {
             let is_lost = is_current && self.recorded.is_before(at, written_at);
             let is_outdated = (is_lost || !is_current) && self.exists(&reader, at)?;
             let version = Some(version).filter(|_| !is_lost);
-            readers.push(SecretReader {
-                name: reader.to_string(),
-                label: reader.to_string(),
-                kind: kind_of(&reader),
-                version,
-                is_outdated,
-                at,
-            });
+            let listed = SecretReader::new(reader.to_string(), kind_of(&reader), at);
+            readers.push(SecretReader { version, is_outdated, ..listed });
         }
         Ok(readers)
     }
 
     fn exists(&self, reader: &Reader, read_at: Timestamp) -> Result<bool, AppError> {
-        if let Some(known) = self.logins.borrow().get(reader) {
-            return Ok(*known);
-        }
-        let exists = match reader {
-            Reader::Token(name) => return Ok(live_token(&*self.view, name, read_at, self.now)?.is_some()),
+        Ok(match reader {
+            Reader::Token(name) => live_token(&*self.view, name, read_at, self.now)?.is_some(),
             Reader::EndedTokens => false,
             Reader::Login { name, entity } => !self.is_disabled(*entity)? && self.has_setting(name, false)?,
             Reader::Role(name) => self.has_setting(name, true)?,
             Reader::SecretId(_) | Reader::Tokenless(_) => true,
-        };
-        self.logins.borrow_mut().insert(reader.clone(), exists);
-        Ok(exists)
+        })
     }
 
     fn is_disabled(&self, entity: Option<IdentityId>) -> Result<bool, AppError> {

@@ -19,7 +19,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::Peers;
-use hyperion_vault_audit::{Action, AuditLog, PAGE_RECORDS_MAX, Query, Reach, Record};
+use hyperion_vault_audit::{Action, AuditLog, LineSelection, PAGE_RECORDS_MAX, Query, Reach, Record};
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::policy::ReviewPermit;
 use hyperion_vault_core::state::table::audit_heads::AnchoredHead;
@@ -29,7 +29,7 @@ use serde::{Deserialize, Serialize};
 pub use cursor::Cursor;
 use cursor::merge;
 pub use discard::with_discard_advice;
-pub use evidence::{Evidence, EvidenceEntry, EvidenceRead, EvidenceStep};
+pub use evidence::{Evidence, EvidenceEntry, EvidenceStep, EvidenceUse};
 pub use export::RangeRequest;
 pub use local::LocalAuditTrail;
 pub use problems::AuditRetention;
@@ -69,6 +69,8 @@ enum PeerRequest {
     AuditLines {
         first: u64,
         last: u64,
+        #[serde(default)]
+        selection: LineSelection,
     },
     AuditDiscard {
         through: Option<u64>,

@@ -27,8 +27,13 @@ impl Announced {
 
 impl AuditContext {
     /// Declares that the recorded change was made, so that a later failure of the operation does not withdraw it.
+    /// A step of access gets a second record, which proves that it was applied.
     pub fn confirm_rights(&mut self) {
         self.announced = Announced::default();
+        if let Some(access) = self.event.access.as_mut().filter(|it| !it.step.is_empty() && !it.applied) {
+            access.applied = true;
+            self.has_unrecorded_fields = true;
+        }
     }
 
     /// Declares that the recorded change was certainly not made.

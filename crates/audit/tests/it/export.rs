@@ -1,7 +1,7 @@
 //! An export has every record of its period, and verification notices whatever is taken from it.
 
 use hyperion_vault_api::time::rfc3339;
-use hyperion_vault_audit::AuditLog;
+use hyperion_vault_audit::{AuditLog, LineSelection, LogGap, LogReader};
 use hyperion_vault_audit_format::export::{
     EXPORT_FORMAT, ExportFault, ExportLine, FileKind, file_kind, verify_export,
 };
@@ -40,7 +40,7 @@ async fn unsealed(log: &AuditLog, nodes: &[u64], parts: &[(u64, u64, u64)]) -> V
         vec![text(&ExportLine::Start { format: EXPORT_FORMAT, since, until, nodes: nodes.to_vec() })];
     for (node, first, last) in parts.iter().copied() {
         lines.push(text(&ExportLine::Node { node, first, last }));
-        lines.extend(log.lines(first, last).await.unwrap().lines);
+        lines.extend(log.lines(first, last, LineSelection::All).await.unwrap().lines);
     }
     lines
 }
@@ -93,7 +93,7 @@ async fn pages_join_without_a_gap() {
     let mut pages = Vec::new();
     let mut next = Some(2);
     while let Some(first) = next {
-        let page = log.lines(first, 19).await.unwrap();
+        let page = log.lines(first, 19, LineSelection::All).await.unwrap();
         next = page.next;
         pages.push(page.lines);
     }
@@ -154,10 +154,33 @@ async fn accepts_the_file_as_people_save_it() {
 #[tokio::test]
 async fn a_log_that_lost_a_hash_is_no_search_output() {
     let (_directory, log) = log_at(&TIMES).await;
-    let mut lines = log.lines(1, 3).await.unwrap().lines;
+    let mut lines = log.lines(1, 3, LineSelection::All).await.unwrap().lines;
     for index in 0..lines.len() {
         assert_eq!(file_kind(join(&lines).as_bytes()).unwrap(), FileKind::Log);
         lines[index] = format!("{}}}", lines[index].split_once(r#","prev""#).unwrap().0);
     }
     assert_eq!(file_kind(join(&lines).as_bytes()).unwrap(), FileKind::SearchOutput);
+}
+
+#[tokio::test]
+async fn a_reader_finds_a_gap_whichever_lines_it_gets() {
+    let (directory, log) = log_at(&TIMES).await;
+    let gap = async |selection| {
+        let mut reader = LogReader::new(1, 2, 9);
+        while let Some(first) = reader.next_page {
+            let page = log.lines(first, reader.last, selection).await.unwrap();
+            assert_eq!(page.lines.is_empty(), selection == LineSelection::Evidence);
+            let stretches = if page.lines.is_empty() { page.stretches } else { Vec::new() };
+            reader.add_page(&page.lines, stretches, page.next);
+        }
+        reader.finish()
+    };
+    assert_eq!([gap(LineSelection::All).await, gap(LineSelection::Evidence).await], [None; 2]);
+    for file in std::fs::read_dir(directory.path()).unwrap().map(|file| file.unwrap().path()) {
+        if let Some(text) = std::fs::read_to_string(&file).ok().filter(|text| text.contains("at-40")) {
+            std::fs::write(&file, text.replace("at-40", "at-41")).unwrap();
+        }
+    }
+    let damaged = Some(LogGap::Damaged { node: 1, first: 5, last: 5 });
+    assert_eq!([gap(LineSelection::All).await, gap(LineSelection::Evidence).await], [damaged; 2]);
 }

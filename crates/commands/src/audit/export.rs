@@ -1,6 +1,6 @@
 //! `hyperion-vault audit export`: writes a period of all nodes' logs to a file that can be verified offline.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufWriter, Stdout, Write};
 use std::process::ExitCode;
 
@@ -11,11 +11,12 @@ use hyperion_vault_api::audit_export::AuditRange;
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::time::{parse_rfc3339, rfc3339};
 use hyperion_vault_audit_format::export::{EXPORT_FORMAT, ExportLine};
+use hyperion_vault_audit_format::period::LogReader;
 use hyperion_vault_core::redact::{TOKEN_PREFIX, has_token};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use sha2::{Digest, Sha256};
 
-use super::search::{gaps_since, parse_time};
+use super::search::{describe_gap, logs, parse_time};
 use crate::failure::{with_hint, with_upgrade_hint};
 use crate::output::report_error;
 use crate::remote::Remote;
@@ -53,12 +54,11 @@ pub(super) async fn run(args: &ExportArgs) -> anyhow::Result<ExitCode> {
     let (ranges, status) = find_ranges(&client, args).await?;
     let since = rfc3339(args.since);
     let until = rfc3339(end_of_period(args, &ranges)?);
-    let mut nodes: Vec<_> = members(&status).chain(ranges.keys().copied()).collect();
-    nodes.sort_unstable();
-    nodes.dedup();
-    let mut missing = gaps_since(&status, args.since);
-    let silent = nodes.iter().filter(|node| !ranges.contains_key(node) && !status.unknown.contains(node));
-    missing.extend(silent.map(|node| format!("node {node} did not answer, or runs an older release")));
+    let logs = logs(&status);
+    let nodes = BTreeSet::from_iter(logs.members.keys().chain(ranges.keys()).copied()).into_iter().collect();
+    let readers =
+        Vec::from_iter(ranges.iter().map(|(node, range)| LogReader::new(*node, range.first, range.last)));
+    let missing = logs.gaps_beside(&readers, args.since);
 
     let mut file = ExportFile {
         out: BufWriter::new(io::stdout()),
@@ -72,9 +72,9 @@ pub(super) async fn run(args: &ExportArgs) -> anyhow::Result<ExitCode> {
         until: until.clone(),
         nodes,
     })?;
-    missing.iter().try_for_each(|reason| file.put_missing(reason))?;
-    for (node, range) in &ranges {
-        copy_records(&client, *node, range, &mut file).await?;
+    missing.into_iter().try_for_each(|gap| file.put_missing(&describe_gap(&status, gap)))?;
+    for reader in readers {
+        copy_records(&client, reader, &mut file).await?;
     }
     let sha256 = hex::encode(file.checksum.clone().finalize());
     file.put(&ExportLine::End { sha256: sha256.clone() })?;
@@ -92,10 +92,6 @@ pub(super) async fn run(args: &ExportArgs) -> anyhow::Result<ExitCode> {
     }
     report_error(&format!("exported {since} to {until} with the checksum sha256:{sha256}"));
     Ok(ExitCode::SUCCESS)
-}
-
-fn members(status: &AuditStatus) -> impl Iterator<Item = u64> {
-    status.nodes.iter().map(|node| node.node_id).chain(status.unknown.iter().copied())
 }
 
 /// Returns the ranges of the nodes that answer, and how far back the logs reached once those were fixed.
@@ -136,28 +132,16 @@ fn end_of_period(args: &ExportArgs, ranges: &BTreeMap<u64, AuditRange>) -> anyho
     Ok(end)
 }
 
-async fn copy_records(
-    client: &Client,
-    node: u64,
-    range: &AuditRange,
-    file: &mut ExportFile,
-) -> anyhow::Result<()> {
-    file.put(&ExportLine::Node { node, first: range.first, last: range.last })?;
-    let mut next = Some(range.first);
-    let mut copied = 0;
-    while let Some(first) = next {
-        let page = client.audit_lines(node, first, range.last).await.map_err(with_hint);
+async fn copy_records(client: &Client, mut reader: LogReader, file: &mut ExportFile) -> anyhow::Result<()> {
+    let LogReader { node, first, last, .. } = reader;
+    file.put(&ExportLine::Node { node, first, last })?;
+    while let Some(first) = reader.next_page {
+        let page = client.audit_lines(node, first, last).await.map_err(with_hint);
         let page = page.with_context(|| format!("the export broke off at record {first} of node {node}"))?;
         page.lines.iter().try_for_each(|line| file.put_line(line))?;
-        copied += page.lines.len() as u64;
-        next = page.next.filter(|next| *next > first);
+        reader.add_page(&page.lines, Vec::new(), page.next);
     }
-    if range.first.saturating_add(copied) <= range.last {
-        file.put_missing(&format!(
-            "records of node {node} are damaged or were deleted; run `audit verify` there"
-        ))?;
-    }
-    Ok(())
+    reader.finish().map_or(Ok(()), |gap| file.put_missing(&gap.to_string()))
 }
 
 struct ExportFile {

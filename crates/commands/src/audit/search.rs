@@ -10,6 +10,7 @@ use hyperion_vault_api::audit::{AuditMatches, AuditStatus};
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::time::{parse_rfc3339, rfc3339};
 use hyperion_vault_audit_format::gap::LogGap;
+use hyperion_vault_audit_format::period::{Logs, OldestRecord};
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_platform::SystemClock;
@@ -17,7 +18,7 @@ use hyperion_vault_platform::SystemClock;
 use super::{Filters, Record, parse_record, print, table, with_upgrade_hint};
 use crate::duration::parse_secs;
 use crate::output::{line, report_error};
-use crate::project::{IN_PROJECT, Scope, explain};
+use crate::project::{IN_PROJECT, Scope};
 use crate::remote::Remote;
 
 const PAGE_RECORDS_MAX: u64 = 1_000;
@@ -94,7 +95,11 @@ pub(super) async fn run(args: &SearchArgs) -> anyhow::Result<ExitCode> {
     let client = args.remote.client()?;
     let mut faults = BTreeSet::new();
     let mut gaps = Vec::new();
-    let mut printer = Printer { is_table: !args.json && std::io::stdout().is_terminal(), rows: Vec::new() };
+    let mut printer = Printer {
+        is_table: !args.json && std::io::stdout().is_terminal(),
+        wanted: args.filters.name.clone().unwrap_or_default(),
+        rows: Vec::new(),
+    };
     let searched = print_matches(&client, args, &mut printer, &mut faults).await;
     printer.flush()?;
     let has_ended = searched?;
@@ -111,6 +116,8 @@ pub(super) async fn run(args: &SearchArgs) -> anyhow::Result<ExitCode> {
 
 struct Printer {
     is_table: bool,
+    /// The name that the search asks for.
+    wanted: String,
     /// Short pages are joined, so that their columns line up.
     rows: Vec<Record>,
 }
@@ -130,7 +137,7 @@ impl Printer {
 
     fn flush(&mut self) -> anyhow::Result<()> {
         let rows = std::mem::take(&mut self.rows);
-        if rows.is_empty() { Ok(()) } else { line(&table::render(&rows)?) }
+        if rows.is_empty() { Ok(()) } else { line(&table::render(&rows, &self.wanted)?) }
     }
 }
 
@@ -157,7 +164,7 @@ async fn print_matches(
         let own = own.iter().filter_map(|(name, value)| Some((*name, value.as_deref()?)));
         let query: Vec<_> = own.chain(args.filters.parameters()).collect();
         let page = match &args.scope.project {
-            Some(project) => explain(client, client.project_audit(project, &query).await).await?,
+            Some(project) => client.project_audit(project, &query).await.map_err(with_upgrade_hint)?,
             None => search(client, args, &query).await?,
         };
         faults.extend(
@@ -206,30 +213,34 @@ async fn search(client: &Client, args: &SearchArgs, query: &[(&str, &str)]) -> a
 
 /// Describes the records from `since` onwards that are no longer on any node.
 pub(super) fn gaps_since(status: &AuditStatus, since: Timestamp) -> Vec<String> {
-    let archive_of = |id| status.nodes.iter().find(|node| node.node_id == id)?.archives.first();
-    let describe = |gap: LogGap| {
-        if let LogGap::Trimmed { node, .. } = gap
-            && let Some(archive) = archive_of(node)
-        {
-            return format!("{gap}; its archive in {} was not searched", archive.location);
-        }
-        gap.to_string()
-    };
-    let trimmed = status.nodes.iter().filter(|node| node.first_seq > 1).filter_map(|node| {
-        Some(LogGap::Trimmed { node: node.node_id, since: time_of(node.since.as_deref()?) })
+    logs(status).gaps_since(since).into_iter().map(|gap| describe_gap(status, gap)).collect()
+}
+
+pub(super) fn describe_gap(status: &AuditStatus, gap: LogGap) -> String {
+    if let LogGap::Trimmed { node, .. } = gap
+        && let Some(archive) =
+            status.nodes.iter().find(|it| it.node_id == node).and_then(|it| it.archives.first())
+    {
+        return format!("{gap}; its archive in {} was not searched", archive.location);
+    }
+    gap.to_string()
+}
+
+pub(super) fn logs(status: &AuditStatus) -> Logs {
+    let answered = status.nodes.iter().map(|node| {
+        (node.node_id, Some(OldestRecord { seq: node.first_seq, time: node.since.as_deref().map(time_of) }))
     });
-    let restored = status.restored_at.as_deref().map(|at| LogGap::Restored(time_of(at)));
-    let all = trimmed.chain(absent_logs(status)).chain(restored);
-    all.filter(|gap| gap.reaches(since)).map(describe).collect()
+    Logs {
+        members: answered.chain(status.unknown.iter().map(|node| (*node, None))).collect(),
+        lost: status.lost.iter().map(|log| (log.node_id, time_of(&log.last_anchored_at))).collect(),
+        restored_at: status.restored_at.as_deref().map(time_of),
+    }
 }
 
 /// Returns the logs that are lost, or whose node did not answer.
 pub(super) fn absent_logs(status: &AuditStatus) -> impl Iterator<Item = LogGap> {
-    let lost = status
-        .lost
-        .iter()
-        .map(|log| LogGap::Lost { node: log.node_id, last_anchored_at: time_of(&log.last_anchored_at) });
-    lost.chain(status.unknown.iter().copied().map(LogGap::UnknownReach))
+    let gaps = logs(status).gaps_since(Timestamp::EPOCH).into_iter();
+    gaps.filter(|gap| matches!(gap, LogGap::Lost { .. } | LogGap::Unanswered(_)))
 }
 
 /// A gap whose time cannot be read has no end.

@@ -7,12 +7,13 @@ use crate::output::{table, whole_secs};
 
 const NAMES_SHOWN_MAX: usize = 3;
 
-pub(super) fn render(records: &[Record]) -> anyhow::Result<String> {
+/// The secrets whose paths contain `wanted` come first in each row.
+pub(super) fn render(records: &[Record], wanted: &str) -> anyhow::Result<String> {
     let parsed = records
         .iter()
         .map(|record| serde_json::from_str(record.text.get()))
         .collect::<Result<Vec<Value>, _>>()?;
-    Ok(table(["TIME", "WHO", "ACTION", "WHAT", "OUTCOME"], parsed.iter().map(row)))
+    Ok(table(["TIME", "WHO", "ACTION", "WHAT", "OUTCOME"], parsed.iter().map(|record| row(record, wanted))))
 }
 
 fn text<'a>(value: &'a Value, pointer: &str) -> Option<&'a str> {
@@ -23,7 +24,7 @@ fn items<'a>(value: &'a Value, field: &'static str) -> impl Iterator<Item = &'a 
     value.get(field).and_then(Value::as_array).into_iter().flatten()
 }
 
-fn row(record: &Value) -> [String; 5] {
+fn row(record: &Value, wanted: &str) -> [String; 5] {
     let field = |pointer| text(record, pointer).unwrap_or("-").to_owned();
     let claimed = || text(record, "/claimed/login").map(|login| format!("{login} (claimed)"));
     let who =
@@ -38,12 +39,12 @@ fn row(record: &Value) -> [String; 5] {
         whole_secs(&field("/time")),
         who,
         field("/action"),
-        subject(record),
+        subject(record, wanted),
         field("/outcome") + &detail + &count,
     ]
 }
 
-fn subject(record: &Value) -> String {
+fn subject(record: &Value, wanted: &str) -> String {
     let names =
         text(record, "/name").into_iter().chain(items(record, "secrets").filter_map(|it| text(it, "/name")));
     let mut parts = Vec::from_iter(names.map(|name| match text(record, "/mount") {
@@ -51,6 +52,10 @@ fn subject(record: &Value) -> String {
         _ => name.to_owned(),
     }));
     parts.dedup();
+    if parts.len() > NAMES_SHOWN_MAX {
+        let in_built_in_mount = wanted.strip_prefix("/secret/").unwrap_or(wanted);
+        parts.sort_by_key(|name| !name.contains(wanted) && !name.starts_with(in_built_in_mount));
+    }
     let label = |item: &Value| {
         Vec::from_iter(["/kind", "/name"].into_iter().filter_map(|it| text(item, it))).join(" ")
     };
@@ -77,9 +82,10 @@ mod tests {
     fn a_row_names_secrets_in_full_and_changes_of_rights() {
         let batch =
             json!({"mount": "kv", "secrets": (["a", "/b/c", "d", "e"].map(|name| json!({"name": name})))});
-        assert_eq!(subject(&batch), "/kv/a, /b/c, /kv/d and 1 more");
+        assert_eq!(subject(&batch, ""), "/kv/a, /b/c, /kv/d and 1 more");
+        assert_eq!(subject(&batch, "/kv/e"), "/kv/e, /kv/a, /b/c and 1 more");
         let change =
             json!({"holder": {"kind": "user", "name": "ada"}, "removed": [{"kind": "role", "name": "ops"}]});
-        assert_eq!(subject(&json!({"rights": [change]})), "user ada lost role ops");
+        assert_eq!(subject(&json!({"rights": [change]}), ""), "user ada lost role ops");
     }
 }

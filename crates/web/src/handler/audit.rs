@@ -13,6 +13,7 @@ use hyperion_vault_app::problem::{self, Code};
 use hyperion_vault_app_operations::audit::trails::{AuditTrails, Cursor, FoundRecords};
 use hyperion_vault_audit::{Action, Outcome, PAGE_RECORDS_MAX, Query, Reach, Record};
 use hyperion_vault_core::auth::KvMount;
+use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, Mount};
 use hyperion_vault_core::policy::{Operation, ReviewPermit};
 use hyperion_vault_core::state::table::audit_heads::AnchoredHead;
@@ -39,7 +40,8 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let search = ui.audit_trails.search(user.reviewer()?, &query, &cursor);
     let reach = ui.audit_trails.reach(user.reviewer()?);
     let (found, reach) = futures::future::join(search, reach).await;
-    let FoundRecords { records, next, unreachable, damaged } = found?;
+    let FoundRecords { mut records, next, unreachable, damaged } = found?;
+    records.iter_mut().for_each(|record| lead_with_match(record, &filter.name));
     let heads = ui.audit_heads.all(user.reviewer()?)?;
     let trails: Vec<Trail> = heads.iter().filter_map(|heads| trail(heads, ui.node_id, &reach)).collect();
     let local = trails.iter().find(|trail| trail.is_this_node);
@@ -219,6 +221,24 @@ fn outcome(record: &Record) -> AuditOutcome {
         "done" => AuditOutcome::Succeeded,
         "failed" => AuditOutcome::Failed { reason: reason() },
         _ => AuditOutcome::Rejected { reason: reason() },
+    }
+}
+
+/// A row names only the first secret of its record. This makes that one the secret for which the user has filtered.
+fn lead_with_match(record: &mut Record, filter: &str) {
+    let filter = filter.to_lowercase();
+    let mount = record.mount.as_deref().unwrap_or(BUILT_IN_MOUNT);
+    let matches = |name: &str| {
+        let is_bare = FullPath::is_full(&filter) && !FullPath::is_full(name);
+        let name = if is_bare { FullPath::of(mount, name).to_string() } else { name.to_owned() };
+        name.to_lowercase().contains(&filter)
+    };
+    if !record.action.as_str().starts_with("secret.") || record.name.as_deref().is_some_and(matches) {
+        return;
+    }
+    if let Some(position) = record.secrets.iter().position(|secret| matches(&secret.name)) {
+        record.secrets.rotate_left(position);
+        record.name = None;
     }
 }
 

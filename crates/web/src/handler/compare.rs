@@ -48,7 +48,9 @@ use crate::view::{
 /// These limit the work per request.
 const NAMES_MAX: usize = 10_000;
 const DECRYPTED_SECRETS_MAX: usize = 4_000;
-const NOT_REVEALED: &str = "compared on the server; no values revealed";
+/// A page that shows keys, and which values are equal or empty, is recorded as a listing of the secrets that it opened.
+const COMPARISON: AuditAction = AuditAction::SecretList;
+const NOT_REVEALED: &str = "keys listed and values compared on the server; no values revealed";
 
 /// A row before its values are compared, and the secrets to decrypt for it with the indexes of their sides.
 struct PendingRow<'a> {
@@ -79,11 +81,9 @@ fn blank(frame: Frame, query: &Form, posted: &Form) -> Result<Compare, AppError>
     let shown = ComparisonFilter::all(Compare::SIDES_MAX).find(|filter| filter.code() == parameter("show"));
     let is_same_list = parameter("q") == query.text("q") && posted.button("show").is_none();
     let after = parse_number(parameter("after")).filter(|_| is_same_list);
-    // Bookmarks of the list of projects from 0.7.0 have the search in `name`.
-    let is_bookmark = parameter("q").is_empty() && sides.iter().all(String::is_empty) && project.is_empty();
     Ok(Compare {
         frame,
-        search: if is_bookmark { query.text("name").trim() } else { parameter("q") }.to_owned(),
+        search: parameter("q").to_owned(),
         shown: shown.unwrap_or(if project.is_empty() {
             ComparisonFilter::Unequal
         } else {
@@ -363,7 +363,7 @@ impl WebUi {
         let mut rows: Vec<ComparisonRow> = settled.into_iter().map(|pending| pending.row).collect();
         let rows_per_batch = BATCH_NAMES_MAX / sides.len();
         for batch in to_compare.chunks(rows_per_batch) {
-            begin_record(AuditAction::SecretBatchRead, 200, call);
+            begin_record(COMPARISON, 200, call);
             rows.extend(self.open_and_compare(user, batch, changed, call).await?);
             end_record(call).await?;
         }

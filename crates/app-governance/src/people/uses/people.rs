@@ -17,7 +17,7 @@ use crate::record::{Credential, Reader};
 use crate::review::{Scope, Subject, SubjectKind};
 
 /// The people who are stored in the vault's state.
-#[derive(Default)]
+#[derive(Clone)]
 pub(super) struct KnownPeople {
     people: Vec<Subject>,
     /// The auth methods by path, to recognize federated logins. Once such a person's tokens have ended, only the access
@@ -59,7 +59,8 @@ struct RecordedNames {
 impl UsageSnapshot {
     /// Returns the logins that already existed at `start`. A disabled person is left out, unless the vault still has
     /// their password.
-    pub(super) fn people(&self, start: Timestamp, mut known: KnownPeople) -> Result<Vec<UsedItem>, AppError> {
+    pub(super) fn people(&self, start: Timestamp, known: &KnownPeople) -> Result<Vec<UsedItem>, AppError> {
+        let mut known = known.clone();
         let names = self.recorded_names(&mut known)?;
         let activity = known.people.iter().map(|person| self.last_activity(person, &names));
         let activity = activity.collect::<Result<Vec<_>, _>>()?;
@@ -111,7 +112,7 @@ impl UsageSnapshot {
             let name = AuthName::parse(person.short_name()).map_err(AppError::internal)?;
             let user = cluster_settings::get(&*self.view, path, SettingKind::User, &name)?;
             let place = Place::Engine { mount: "auth".to_owned(), route: format!("{path}/users/{name}") };
-            return Ok(user.map(|user| UsedItem::new(place, "password", user.created_at, last)));
+            return Ok(user.map(|user| UsedItem::new(Usable::At(place), "password", user.created_at, last)));
         }
         let created_at = person.id.and(person.entity()).map(|resolved| resolved.entity.created_at);
         let known_since = created_at.into_iter().chain(last).min().filter(|_| !person.is_disabled());

@@ -1,114 +1,154 @@
-//! Builds a report from the audit logs of who asked for access, who decided, and what was read under each grant.
+//! Builds a report from the audit logs of who asked for access, who decided, and what was done under each grant.
 
+mod entry;
 mod ledger;
+mod reading;
+mod stored;
+mod uses;
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::ops::Range;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::owners::Owners;
 use hyperion_vault_app_governance::people::People;
-use hyperion_vault_audit::{LogGap, PAGE_RECORDS_MAX, Query};
+use hyperion_vault_audit::AccessStep;
+use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::policy::Principal;
-use hyperion_vault_core::state::table::audit_heads;
-use hyperion_vault_core::time::{Seconds, Timestamp};
-use tokio::time::Instant;
+use hyperion_vault_core::time::Timestamp;
 
+pub use self::entry::{EvidenceEntry, EvidenceStep};
 use self::ledger::Ledger;
-pub use self::ledger::{EvidenceEntry, EvidenceRead, EvidenceStep};
-use super::{AuditTrails, Cursor, Depth};
+use self::reading::Gaps;
+use self::stored::StoredGrants;
+pub use self::uses::EvidenceUse;
+use super::AuditTrails;
 
-/// How far past the end of the period the logs are searched. A request can wait for a day, and its grant can last for
-/// 90 days.
-const FOLLOWED_FOR: Seconds = Seconds::new(92 * 86_400);
-const SEARCH_TIME_MAX: Duration = Duration::from_secs(25);
-const LEDGER_ITEMS_MAX: usize = 100_000;
+const END_OF_TIME: Timestamp = Timestamp::from_unix_ms(u64::MAX);
+const REQUEST_WAIT_MS_MAX: u64 = 86_400_000;
+const UNTRACED_GRANTS: &str =
+    "the logs lack temporary grants, such as those of 0.7.0; `project show` has the latest";
+const UNKNOWN_GRANTS: &str = "secrets were used under grants that are neither in the logs nor stored";
+const FURTHER_GRANTS: &str = "a batch was read under more grants than its record can list";
 
 pub struct Evidence {
-    /// The requests and temporary grants that began in the period, oldest first.
+    /// The requests that had a step in the period, and the temporary grants that ran in it, oldest first.
     pub entries: Vec<EvidenceEntry>,
-    /// Why entries, steps or reads may be missing.
+    /// Why the report is incomplete.
     pub gaps: Vec<String>,
 }
 
+/// The projects that a report is about.
+struct Scope {
+    /// `None` stands for all projects.
+    ids: Option<BTreeSet<String>>,
+    /// A reviewer also gets the deleted or renamed projects that had this path.
+    path: Option<String>,
+}
+
+impl Scope {
+    fn new(owners: &Owners, caller: &Principal, project: Option<&str>) -> Result<Scope, AppError> {
+        let path = project.filter(|_| caller.authorize_review().is_ok()).map(|name| {
+            if FullPath::is_full(name) {
+                name.to_owned()
+            } else {
+                FullPath::of(caller.mount.path(), name).to_string()
+            }
+        });
+        let ids = match owners.projects.reviewable(caller, project) {
+            Err(AppError::NotFound(_)) if path.is_some() => Some(Vec::new()),
+            found => found?,
+        };
+        Ok(Scope { ids: ids.map(|ids| ids.into_iter().map(AccessStep::project_id).collect()), path })
+    }
+
+    fn has(&self, entry: &EvidenceEntry) -> bool {
+        self.ids.as_ref().is_none_or(|ids| ids.contains(&entry.project_id))
+            || self.path.as_ref() == Some(&entry.project)
+    }
+}
+
 impl AuditTrails {
-    /// Returns the requests and temporary grants that began in the period. Without a `project`, reviewers get all
-    /// projects, including deleted ones, and owners get their own.
+    /// Reports on the requests and temporary grants of a period. Without a `project`, reviewers get all projects,
+    /// including deleted ones, and owners get their own.
     pub async fn evidence(
         &self,
         owners: &Owners,
         people: &People,
         caller: &Principal,
         project: Option<&str>,
-        (from, to): (Timestamp, Option<Timestamp>),
+        period: Range<Option<Timestamp>>,
+        request_id: &str,
     ) -> Result<Evidence, AppError> {
-        let scope = owners.projects.reviewable(caller, project)?;
-        let period = from..to.unwrap_or(Timestamp::from_unix_ms(u64::MAX));
+        let scope = Scope::new(owners, caller, project)?;
+        let period = period.start.unwrap_or(Timestamp::EPOCH)..period.end.unwrap_or(END_OF_TIME);
         if period.is_empty() {
             return Err(AppError::Invalid("the period must start before it ends".to_owned()));
         }
-        let mut ledger = Ledger::new(scope, period);
-        let mut gaps = self.read_into_ledger(&mut ledger, from, to.map(|to| to.plus(FOLLOWED_FOR))).await?;
-        // Check for missing logs after the search, because retention may delete segments while it runs.
-        gaps.extend(self.missing_logs(owners).await?);
-        gaps.extend(people.record.last_foreign_restore()?.map(LogGap::Restored));
-        gaps.retain(|gap| gap.reaches(from));
-        let mut causes = Vec::from_iter(gaps.iter().map(LogGap::to_string));
-        causes.extend(ledger.has_untraced_grants().then(|| {
-            "temporary grants from before the upgrade are not listed; `project show` has the latest"
-                .to_owned()
-        }));
-        let mut entries = ledger.into_entries(|start| !gaps.iter().any(|gap| gap.reaches(start)));
-        let undecided = entries.iter().filter(|entry| entry.outcome.is_none());
-        let ids = BTreeSet::from_iter(undecided.filter_map(|entry| entry.request.clone()));
-        let mut stored = owners.request_states(caller, &ids)?;
+        // Read the state first, so that the logs have the records of every stored grant.
+        let stored = StoredGrants::read(owners).await?;
+        let (records, uses, gaps) = self.read_around(owners, people, &period, request_id).await?;
+        let ledger = Ledger::of(records, &period);
+        let has_untraced_grants = ledger.has_untraced_grants;
+        let mut entries = ledger.into_entries(&stored, &uses);
+        stored.add_unlogged(&mut entries);
+        let has_unknown_grants = uses.has_grant_outside(&entries);
+        entries.retain(|entry| scope.has(entry));
+        if entries.is_empty() && scope.ids.as_ref().is_some_and(BTreeSet::is_empty) {
+            return Err(AppError::NO_SUCH_PROJECT);
+        }
+        let requests = BTreeSet::from_iter(entries.iter().filter_map(|entry| entry.request.clone()));
+        let states = owners.request_states(caller, &requests)?;
         for entry in &mut entries {
-            if let Some((state, closed)) = entry.request.as_ref().and_then(|id| stored.remove(id)) {
-                entry.add_final_state(state, closed);
+            entry.settle(entry.request.as_ref().and_then(|id| states.get(id)));
+            uses.add_to(entry);
+        }
+        entries.retain(|entry| entry.is_in(&period));
+        entries.sort_by_key(EvidenceEntry::began_at);
+
+        let mut causes = Vec::from_iter(gaps.during.iter().map(ToString::to_string));
+        for (applies, cause) in [
+            (has_untraced_grants, UNTRACED_GRANTS),
+            (has_unknown_grants, UNKNOWN_GRANTS),
+            (uses.has_unlisted_grants(), FURTHER_GRANTS),
+        ] {
+            if applies {
+                causes.push(cause.to_owned());
             }
         }
+        for entry in &mut entries {
+            let own = gaps_of(entry, &gaps, &period);
+            let start = entry.began_at().max(period.start);
+            entry.is_complete = own.is_empty()
+                && !uses.has_unlisted_grants()
+                && !gaps.during.iter().any(|gap| gap.reaches(start));
+            for cause in own {
+                if !causes.contains(&cause) {
+                    causes.push(cause);
+                }
+            }
+        }
+        entries.iter_mut().for_each(EvidenceEntry::drop_unproven);
         Ok(Evidence { entries, gaps: causes })
     }
+}
 
-    async fn read_into_ledger(
-        &self,
-        ledger: &mut Ledger,
-        from: Timestamp,
-        to: Option<Timestamp>,
-    ) -> Result<BTreeSet<LogGap>, AppError> {
-        let query =
-            Query { from: Some(from), to, evidence_only: true, limit: PAGE_RECORDS_MAX, ..Query::default() };
-        let deadline = Instant::now() + SEARCH_TIME_MAX;
-        let mut gaps = BTreeSet::new();
-        let mut next = Some(Cursor::default());
-        while let Some(cursor) = next {
-            if Instant::now() > deadline || ledger.items() > LEDGER_ITEMS_MAX {
-                gaps.insert(LogGap::Unfinished);
-                break;
-            }
-            let found = self.search_all_nodes(&query, &cursor, Depth::Deep).await?;
-            gaps.extend(found.unreachable.into_iter().map(LogGap::Unanswered));
-            gaps.extend(found.damaged.into_iter().map(LogGap::Damaged));
-            found.records.iter().for_each(|record| ledger.add(record));
-            next = found.next;
-        }
-        Ok(gaps)
+/// Returns why one entry is incomplete, apart from gaps in the period. Those outside it matter only to an entry that
+/// extends there.
+fn gaps_of(entry: &EvidenceEntry, gaps: &Gaps, period: &Range<Timestamp>) -> Vec<String> {
+    let start = entry.began_at();
+    let mut causes = entry.doubts();
+    let earlier =
+        Vec::from_iter(gaps.before.iter().filter(|gap| !entry.has_first_step || gap.reaches(start)));
+    if !entry.is_grant_stored && (start < period.start || !entry.has_first_step) {
+        causes.extend(earlier.iter().map(ToString::to_string));
     }
-
-    async fn missing_logs(&self, owners: &Owners) -> Result<Vec<LogGap>, AppError> {
-        let mut gaps = Vec::new();
-        for (node, reach) in self.reach_of_all().await {
-            gaps.extend(match reach.map(|reach| (reach.first_seq, reach.since)) {
-                Some((..=1, _)) => None,
-                Some((_, Some(since))) => Some(LogGap::Trimmed { node, since }),
-                Some((_, None)) | None => Some(LogGap::UnknownReach(node)),
-            });
-        }
-        let view = owners.replica.view();
-        for node in audit_heads::nodes(&*view)? {
-            let heads = audit_heads::for_node(&*view, node)?;
-            gaps.extend(self.last_lost(&heads).map(|head| LogGap::Lost { node, last_anchored_at: head.at }));
-        }
-        Ok(gaps)
+    let asked_since = start.minus_ms(REQUEST_WAIT_MS_MAX);
+    if !entry.has_first_step && !gaps.before.iter().chain(&gaps.during).any(|gap| gap.reaches(asked_since)) {
+        causes.push(UNTRACED_GRANTS.to_owned());
     }
+    if entry.is_open_at(period.end) {
+        causes.extend(gaps.after.iter().map(ToString::to_string));
+    }
+    causes
 }

@@ -1,10 +1,10 @@
-//! Fetches one node's part of an export, from this node's log or from a peer.
+//! Fetches one node's records of a period, from this node's log or from a peer.
 
 use std::io;
 use std::sync::Arc;
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_audit::{Action, AuditContext, Completion, Enclosure, LinePage, Outcome};
+use hyperion_vault_audit::{Action, AuditContext, Completion, Enclosure, LinePage, LineSelection, Outcome};
 use hyperion_vault_core::policy::ReviewPermit;
 use hyperion_vault_core::time::Timestamp;
 use serde::de::DeserializeOwned;
@@ -39,10 +39,14 @@ impl AuditTrails {
         node: Option<u64>,
         request: RangeRequest,
     ) -> Result<Enclosure, AppError> {
-        match node.filter(|node| *node != self.node_id) {
-            Some(peer) => self.ask_member(peer, PeerRequest::AuditRange(request)).await,
-            None => self.local.range(request).await.map_err(unreadable),
+        self.range_of(node.unwrap_or(self.node_id), request).await
+    }
+
+    pub(super) async fn range_of(&self, node: u64, request: RangeRequest) -> Result<Enclosure, AppError> {
+        if node == self.node_id {
+            return self.local.range(request).await.map_err(unreadable);
         }
+        self.ask_member(node, PeerRequest::AuditRange(request)).await
     }
 
     /// Returns the first page of the lines from record `first` through `last`.
@@ -53,10 +57,20 @@ impl AuditTrails {
         first: u64,
         last: u64,
     ) -> Result<LinePage, AppError> {
-        match node.filter(|node| *node != self.node_id) {
-            Some(peer) => self.ask_member(peer, PeerRequest::AuditLines { first, last }).await,
-            None => self.local.0.lines(first, last).await.map_err(unreadable),
+        self.lines_of(node.unwrap_or(self.node_id), first, last, LineSelection::All).await
+    }
+
+    pub(super) async fn lines_of(
+        &self,
+        node: u64,
+        first: u64,
+        last: u64,
+        selection: LineSelection,
+    ) -> Result<LinePage, AppError> {
+        if node == self.node_id {
+            return self.local.0.lines(first, last, selection).await.map_err(unreadable);
         }
+        self.ask_member(node, PeerRequest::AuditLines { first, last, selection }).await
     }
 
     pub(super) async fn ask_member<T: DeserializeOwned>(
@@ -67,7 +81,7 @@ impl AuditTrails {
         if !self.peers.others().contains(&node) {
             return Err(AppError::NotFound("the cluster has no such node"));
         }
-        let silent = || AppError::unavailable("the node did not answer, or runs an older release", node);
+        let silent = || AppError::unavailable("the node did not answer", node);
         self.ask(node, request).await.ok_or_else(silent)
     }
 }

@@ -35,8 +35,8 @@ impl LocalAuditTrail {
             PeerRequest::AuditRange(request) => {
                 return serde_json::to_vec(&self.range(request).await.ok()?).ok();
             }
-            PeerRequest::AuditLines { first, last } => {
-                return serde_json::to_vec(&self.0.lines(first, last).await.ok()?).ok();
+            PeerRequest::AuditLines { first, last, selection } => {
+                return serde_json::to_vec(&self.0.lines(first, last, selection).await.ok()?).ok();
             }
             PeerRequest::AuditDiscard { through, request_id } => {
                 return serde_json::to_vec(&self.discard(through, request_id).await.ok()?).ok();

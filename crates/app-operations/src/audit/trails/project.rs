@@ -37,6 +37,8 @@ impl AuditTrails {
         let mut found = self.search_all_nodes(&query, cursor, Depth::Deep).await?;
         // Omit successful reads of the project itself, because every view of its page causes one.
         found.records.retain(|record| record.action != Action::ProjectRead || record.outcome != Outcome::Ok);
+        // The confirmation of a step of access repeats the record of that step.
+        found.records.retain(|record| !record.access.as_ref().is_some_and(|access| access.applied));
         found.records.retain_mut(|record| {
             let mut current = names.iter().filter(|(_, period)| period.contains(&record.time));
             let confined = current.find_map(|(folder, _)| {

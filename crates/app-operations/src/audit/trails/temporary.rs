@@ -2,7 +2,7 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::owners::ListedGrant;
-use hyperion_vault_audit::{Action, Outcome, Query, Record};
+use hyperion_vault_audit::{AccessEffect, Action, Outcome, Query, Record};
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::identity::TemporaryGrant;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
@@ -44,9 +44,20 @@ impl AuditTrails {
             ..Query::default()
         };
         let mut found = self.search_all_nodes(&query, cursor, Depth::Deep).await?;
-        found.records.retain_mut(|record| remove_outside_names(record, listed));
+        found
+            .records
+            .retain_mut(|record| remove_unread_names(record) && remove_outside_names(record, listed));
         Ok(found)
     }
+}
+
+/// Removes the secrets whose values a batch did not return. Returns `false` if the request only listed keys.
+fn remove_unread_names(record: &mut Record) -> bool {
+    if record.action == Action::SecretBatchRead {
+        record.secrets.retain(|secret| secret.version.is_some());
+        record.name = None;
+    }
+    record.effect != Some(AccessEffect::Undisclosed)
 }
 
 /// Removes the names outside the grant's environment and layers. Returns whether any name is inside.

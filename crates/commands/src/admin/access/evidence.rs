@@ -1,4 +1,4 @@
-//! `hyperion-vault access evidence`: who asked, who decided, and what was read.
+//! `hyperion-vault access evidence`: who asked, who decided, and what was read and changed.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use hyperion_vault_api::client::Client;
-use hyperion_vault_api::evidence::{AccessEvidence, EvidenceEntry, EvidenceRead, EvidenceStep};
+use hyperion_vault_api::evidence::{AccessEvidence, EvidenceEntry, EvidenceStep, EvidenceUse};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_formats::write_csv;
 
@@ -15,7 +15,7 @@ use crate::duration::format_secs;
 use crate::failure::with_upgrade_hint;
 use crate::output::{self, Format, ignore_broken_pipe, printable, report_error, whole_secs};
 
-const COLUMNS: [&str; 17] = [
+const COLUMNS: [&str; 19] = [
     "request",
     "grant",
     "project",
@@ -33,13 +33,15 @@ const COLUMNS: [&str; 17] = [
     "reads",
     "steps",
     "gaps",
+    "writes",
+    "deletions",
 ];
 /// The steps in which someone gives or refuses access.
 const DECISIONS: [&str; 5] = ["approved", "granted", "denied", "given_temporary", "covered"];
 
-/// List the access requests and temporary grants of a period: who asked, who decided, and what was read.
+/// List the access requests and temporary grants of a period: who asked, who decided, and what was read and changed.
 ///
-/// Owners see their projects. Admins, and tokens with read on /sys/review, see all. Exits with 1 if the audit logs don't cover the period.
+/// Owners see their projects. Admins, and tokens with read on /sys/review, see all. Exits with 1 if the report is incomplete: the audit logs don't cover the period, or don't prove that a step was applied.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault access evidence shop --since 30d
@@ -47,10 +49,10 @@ const DECISIONS: [&str; 5] = ["approved", "granted", "denied", "given_temporary"
 pub(super) struct Evidence {
     /// Name or full path of a project [default: all that you may see]
     project: Option<String>,
-    /// List what began from this time on: an age such as 12h or 30d, a date in UTC, or an RFC 3339 time
+    /// Start at this time: an age such as 12h or 30d, a date in UTC, or an RFC 3339 time
     #[arg(long, value_name = "TIME", value_parser = parse_time, default_value = "30d")]
     since: Timestamp,
-    /// List what began before this time [default: now]
+    /// End before this time [default: now]
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     until: Option<Timestamp>,
     /// Print CSV, with one row for each request or grant
@@ -78,7 +80,7 @@ impl Evidence {
 
 fn describe(found: &AccessEvidence) -> String {
     match (found.entries.is_empty(), found.gaps.is_empty()) {
-        (true, true) => "no request or temporary grant began in this period".to_owned(),
+        (true, true) => "no request or temporary grant in this period".to_owned(),
         (true, false) => "unknown: the available logs have no request or grant in this period".to_owned(),
         (false, _) => Vec::from_iter(found.entries.iter().map(describe_entry)).join("\n\n"),
     }
@@ -86,36 +88,41 @@ fn describe(found: &AccessEvidence) -> String {
 
 fn describe_entry(entry: &EvidenceEntry) -> String {
     let EvidenceEntry { holder, level, project, environment, .. } = entry;
-    let request =
-        entry.request.as_ref().map(|id| format!(", request {id}, {}", entry.outcome)).unwrap_or_default();
+    let request = match &entry.request {
+        Some(id) => format!(", request {id}, {}", entry.outcome),
+        None if entry.starts_at.is_none() => format!(", {}", entry.outcome),
+        None => String::new(),
+    };
     let mut lines = vec![format!("{holder}: {level} {project}/{environment}{request}")];
     lines.extend(entry.steps.iter().map(|step| format!("  {}", describe_step(step))));
     if let Some((start, end)) = entry.starts_at.as_ref().zip(entry.ends_at.as_ref()) {
         lines.push(format!("  access from {} to {}", whole_secs(start), whole_secs(end)));
     }
-    lines.extend(entry.reads.iter().map(|read| format!("  read {}", describe_read(read))));
+    for (verb, uses) in [("read", &entry.reads), ("wrote", &entry.writes), ("deleted", &entry.deletions)] {
+        lines.extend(uses.iter().map(|used| format!("  {verb} {}", describe_use(used))));
+    }
     lines.extend(note_on_reads(entry).map(|note| format!("  {note}")));
     Vec::from_iter(lines.iter().map(|line| printable(line))).join("\n")
 }
 
 fn describe_step(step: &EvidenceStep) -> String {
     let duration = step.duration_secs.map(|secs| format!(" for {}", format_secs(secs))).unwrap_or_default();
-    let doubt = if step.is_confirmed { "" } else { " (may not have been committed)" };
+    let doubt = if step.is_confirmed { "" } else { " (unknown whether it was applied)" };
     let reason = if step.reason.is_empty() { String::new() } else { format!(": {}", step.reason) };
     let by = if step.by.is_empty() { String::new() } else { format!(" by {}", step.by) };
     format!("{} {}{by}{duration}{doubt}{reason}", whole_secs(&step.at), step.step.replace('_', " "))
 }
 
-fn describe_read(read: &EvidenceRead) -> String {
-    format!("{} ({}x by {}, last at {})", read.path, read.count, read.by, whole_secs(&read.last_at))
+fn describe_use(used: &EvidenceUse) -> String {
+    format!("{} ({}x by {}, last at {})", used.path, used.count, used.by, whole_secs(&used.last_at))
 }
 
 fn note_on_reads(entry: &EvidenceEntry) -> Option<&'static str> {
     match (entry.is_complete, entry.reads.is_empty()) {
         (true, true) if entry.grant.is_some() => Some("nothing read"),
         (true, _) => None,
-        (false, true) => Some("reads unknown"),
-        (false, false) => Some("further reads unknown"),
+        (false, true) => Some("reads and changes unknown"),
+        (false, false) => Some("further reads and changes unknown"),
     }
 }
 
@@ -155,9 +162,11 @@ fn row(entry: &EvidenceEntry) -> Vec<String> {
         entry.starts_at.clone().unwrap_or_default(),
         entry.ends_at.clone().unwrap_or_default(),
         join(paths.into_iter().chain(note_on_reads(entry).map(str::to_owned)).collect()),
-        join(entry.reads.iter().map(describe_read).collect()),
+        join(entry.reads.iter().map(describe_use).collect()),
         join(entry.steps.iter().map(describe_step).collect()),
         String::new(),
+        join(entry.writes.iter().map(describe_use).collect()),
+        join(entry.deletions.iter().map(describe_use).collect()),
     ];
     cells.to_vec()
 }

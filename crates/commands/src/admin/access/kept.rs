@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args};
 use hyperion_vault_admin::ListChange;
@@ -26,6 +26,8 @@ use crate::project::{IN_PROJECT, Scope};
 /// Name what they lost: a project with --in, or roles, policies and groups. With --in alone, they are taken to be a former
 /// owner. For a group, admins also see what its members keep. Without a person or group, it lists what everyone would keep
 /// if the roles, policies and groups were deleted. --end needs only the person or group, if you are an admin.
+///
+/// Exits with 1 if the list is incomplete.
 #[derive(Args)]
 #[command(
     group(ArgGroup::new("lost").args([IN_PROJECT, "role", "policy", "left", "end"]).required(true).multiple(true)),
@@ -120,7 +122,8 @@ impl Kept {
             true => self.ending.settle(client, &loss).await,
             false => loss.ask(client, self.end.clone()).await,
         };
-        output::print(&self.format, &found.map_err(with_upgrade_hint)?, |found| {
+        let found = found.map_err(with_upgrade_hint)?;
+        output::print(&self.format, &found, |found| {
             if has_only_ids {
                 return Vec::from_iter(found.ended.iter().map(ended)).join("\n");
             }
@@ -133,7 +136,12 @@ impl Kept {
                 lines.push(printable(&format!("no grant, group or login gives {name} this access{scope}")));
             }
             lines.join("\n")
-        })
+        })?;
+        ensure!(
+            has_only_ids || !found.partial,
+            "the list is incomplete, so they may keep this access in other ways"
+        );
+        Ok(())
     }
 }
 
@@ -144,12 +152,18 @@ impl EndKept {
             return Ok(());
         }
         match self.settle(client, loss).await {
-            Ok(found) => loss.describe(client, &found).iter().for_each(|text| report_error(text)),
+            Ok(found) => {
+                loss.describe(client, &found).iter().for_each(|text| report_error(text));
+                ensure!(
+                    !self.end_kept || !found.partial,
+                    "the change was made, but --end-kept may have missed access"
+                );
+            }
             Err(error) if self.end_kept => {
                 return Err(with_upgrade_hint(error)).context("the change was made, but --end-kept failed");
             }
-            // The server is older, or the role no longer existed.
-            Err(error) if lacks_route(&error) || error.status() == Some(NOT_FOUND) => {}
+            // The role no longer existed.
+            Err(error) if error.status() == Some(NOT_FOUND) && !lacks_route(&error) => {}
             Err(error) if error.status() == Some(DENIED) => warn(&format!(
                 "they may keep this access in other ways; an admin can list those with `{}`",
                 loss.command(client, &[])

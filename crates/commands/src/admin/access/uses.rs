@@ -3,12 +3,12 @@
 use anyhow::ensure;
 use clap::{ArgGroup, Args};
 use hyperion_vault_api::client::Client;
-use hyperion_vault_api::uses::{ItemUse, UseReport};
+use hyperion_vault_api::uses::{ItemUse, UseQuery, UseReport};
 
 use crate::duration::parse_secs;
-use crate::failure::with_hint;
+use crate::failure::{with_hint, with_upgrade_hint};
 use crate::output::{self, Format, or_dash, table, whole_secs};
-use crate::project::{IN_PROJECT, Scope, explain};
+use crate::project::{IN_PROJECT, Scope};
 
 /// List the readers of a secret, what nobody uses, or who lacks a current version.
 ///
@@ -41,10 +41,12 @@ pub(super) struct Uses {
 impl Uses {
     pub(super) async fn run(&self, client: &Client) -> anyhow::Result<()> {
         let report = match (&self.scope.project, &self.name, self.unused) {
-            (Some(project), ..) => explain(client, client.project_readers(project).await).await?,
-            (None, Some(name), _) => client.secret_readers(name).await.map_err(with_hint)?,
-            (None, None, Some(secs)) => client.list_unused(secs).await.map_err(with_hint)?,
-            (None, None, None) => client.list_outdated().await.map_err(with_hint)?,
+            (Some(project), ..) => client.project_readers(project).await.map_err(with_upgrade_hint)?,
+            (None, Some(name), _) => client.uses(UseQuery::Secret(name)).await.map_err(with_hint)?,
+            (None, None, Some(secs)) => {
+                client.uses(UseQuery::UnusedForSecs(secs)).await.map_err(with_hint)?
+            }
+            (None, None, None) => client.uses(UseQuery::Outdated).await.map_err(with_hint)?,
         };
         output::print(&self.format, &report, |report| self.describe(report))?;
         for gap in &report.acknowledged_gaps {

@@ -1,5 +1,8 @@
 //! The evidence of requests and grants, which the audit log alone must supply.
 
+mod periods;
+mod proof;
+
 use serde_json::{Value, json};
 
 use super::company::{Company, PROJECTS, value_of};

@@ -1,6 +1,6 @@
 //! Puts a record's changes of rights into words.
 
-use hyperion_vault_audit::{Outcome, Record, RightsItem, RightsRecord};
+use hyperion_vault_audit::{Action, Outcome, Record, RightsItem, RightsRecord};
 use hyperion_vault_core::state::rights::Kind;
 
 /// The download has the rest.
@@ -17,6 +17,12 @@ pub(super) fn notes(record: &Record) -> Vec<String> {
     let changes = record.rights.iter().filter(|change| !change.holder.is(Kind::Session));
     let mut notes = shortened(changes.map(|change| format!("{prefix}{}", sentence(change))), CHANGES_MAX);
     notes.extend(record.claimed.iter().map(|claimed| format!("Tried to sign in as {}", claimed.login)));
+    if record.access.as_ref().is_some_and(|access| access.applied) {
+        notes.push("Confirms that this step was applied".to_owned());
+    }
+    if record.action == Action::SecretList && record.outcome == Outcome::Ok && !record.secrets.is_empty() {
+        notes.push("Saw keys, and which values are equal or empty, but no values".to_owned());
+    }
     notes
 }
 

@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 use super::draft::{CHANGES_MAX, Drafts};
 use super::layers::{Inheritance, Recorded};
 use super::stored::{Purpose, Stored, begin_record, typed};
-use super::{blank, clipboard, history, key, outcome, save};
+use super::{COMPARISON, blank, clipboard, history, key, outcome, save};
 use crate::display::pluralize;
 use crate::failure::{HandlerError, HandlerResult, Problem, sentence};
 use crate::form::Form;
@@ -46,7 +46,7 @@ enum Step {
 pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
-    begin_record(AuditAction::SecretBatchRead, 200, call);
+    begin_record(COMPARISON, 200, call);
     let mut page = blank(user.frame(call), &Form::parse(call.raw_query())?, &form)?;
     if let Some(cell) = form.button("copy").and_then(Place::parse).filter(|_| wants_text(&call.headers)) {
         return Box::pin(clipboard::copy(ui, &user, &page.project, &sides(ui, &user, &page)?, &cell, call))

@@ -13,7 +13,7 @@ use hyperion_vault_crypto::SecretPayload;
 use hyperion_vault_formats::Entries;
 use hyperion_vault_pipeline::Call;
 
-use super::{DECRYPTED_SECRETS_MAX, NOT_REVEALED};
+use super::{COMPARISON, DECRYPTED_SECRETS_MAX, NOT_REVEALED};
 use crate::escape::printable_text;
 use crate::failure::HandlerError;
 use crate::frontend::WebUi;
@@ -140,7 +140,11 @@ async fn open(
     call: &mut Call,
 ) -> Result<(), HandlerError> {
     let Some(first) = batch.first() else { return Ok(()) };
-    begin_record(AuditAction::SecretBatchRead, 200, call);
+    let action = match purpose {
+        Purpose::Compare => COMPARISON,
+        Purpose::Reveal => AuditAction::SecretBatchRead,
+    };
+    begin_record(action, 200, call);
     first.user.is_read_address_allowed(call)?;
     call.audit.set_secrets_in(batch.iter().map(|secret| (&secret.user.principal.mount, &secret.name)));
     let permits = batch
@@ -150,7 +154,9 @@ async fn open(
     let opened = ui.secrets.read_batch(permits).await?;
     match purpose {
         Purpose::Compare => call.audit.detail(NOT_REVEALED),
-        Purpose::Reveal => call.audit.versions(opened.iter().map(|it| Some(it.as_ref()?.version.get()))),
+        Purpose::Reveal => {
+            call.audit.versions_of(opened.iter().map(|it| Some(it.as_ref()?.id_and_version())))
+        }
     }
     for (secret, opened) in batch.iter_mut().zip(opened) {
         secret.values = opened.iter().flat_map(|opened| values(&opened.payload)).collect();

@@ -1,17 +1,20 @@
 //! Combines audit records into one entry for each access request or direct temporary grant.
 //!
-//! The records must be added newest first. The ledger then knows that a change failed, or that a grant was ended early,
-//! before it sees the record of that change or grant.
+//! It takes each node's records newest first. It then knows whether a change was applied or has failed before it sees
+//! the record that announced the change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use hyperion_vault_api::time::parse_rfc3339;
-use hyperion_vault_app_governance::owners::{ListedStep, RequestState};
 use hyperion_vault_audit::{AccessStep, Action, GivenGrant, Outcome, Record, RightsItem, RightsRecord};
 use hyperion_vault_core::access_event::AccessEventKind;
-use hyperion_vault_core::project::ProjectId;
 use hyperion_vault_core::time::Timestamp;
+
+use super::entry::{EvidenceEntry, EvidenceStep, actor_of};
+use super::reading::Records;
+use super::stored::StoredGrants;
+use super::uses::Uses;
 
 /// The steps with which an entry begins.
 const FIRST_STEPS: [AccessEventKind; 3] =
@@ -25,62 +28,6 @@ const CLOSING_STEPS: [AccessEventKind; 5] = [
     AccessEventKind::Withdrawn,
 ];
 
-/// One request, or one environment of a direct grant.
-#[derive(Default)]
-pub struct EvidenceEntry {
-    pub request: Option<String>,
-    pub grant: Option<String>,
-    /// The project's full path at the time of the first step.
-    pub project: String,
-    pub environment: String,
-    pub level: String,
-    pub holder: String,
-    pub steps: Vec<EvidenceStep>,
-    /// The step that decided the request, or else its stored state. `None` if there is no such step and the request is
-    /// no longer stored.
-    pub outcome: Option<&'static str>,
-    /// When the access began.
-    pub starts_at: Option<Timestamp>,
-    /// When the access ended, or will end.
-    pub ends_at: Option<Timestamp>,
-    pub reads: Vec<EvidenceRead>,
-    /// Whether the logs are complete from the first step on, so that no step or read is missing.
-    pub is_complete: bool,
-}
-
-impl EvidenceEntry {
-    /// Sets the outcome from the request's stored state. This is for a request that no audit record closes, because it
-    /// is still open, has expired or was ended by another change.
-    pub(super) fn add_final_state(&mut self, state: RequestState, closed: Option<ListedStep>) {
-        self.outcome = Some(state.as_str());
-        let Some(ListedStep { by, at: Some(at), reason }) = closed else { return };
-        let step = state.as_str().to_owned();
-        self.steps.push(EvidenceStep { step, at, by, reason, duration_secs: None, is_confirmed: true });
-    }
-}
-
-#[derive(Clone)]
-pub struct EvidenceStep {
-    /// An [`AccessEventKind`] or a [`RequestState`] as text.
-    pub step: String,
-    pub at: Timestamp,
-    pub by: String,
-    pub reason: String,
-    pub duration_secs: Option<u64>,
-    /// `false` if the node never learned whether the cluster had committed it.
-    pub is_confirmed: bool,
-}
-
-/// What one login read of one secret.
-#[derive(Clone)]
-pub struct EvidenceRead {
-    pub path: String,
-    pub by: String,
-    pub count: u64,
-    pub first_at: Timestamp,
-    pub last_at: Timestamp,
-}
-
 /// Identifies a temporary grant in the audit records of changed rights, which have no grant ID. The holder is needed to
 /// tell apart grants of one role that end in the same millisecond.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -90,119 +37,90 @@ struct HeldRole {
     holder: Option<String>,
 }
 
+/// A step, and the part of its record that says what it was about.
+type Logged = (AccessStep, EvidenceStep);
+
+/// What the newer records of an operation say about its older ones.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ending {
+    Applied,
+    Refused,
+    Unknown,
+}
+
+#[derive(Default)]
 pub(super) struct Ledger {
-    /// `None` stands for all projects.
-    project_ids: Option<BTreeSet<String>>,
-    period: Range<Timestamp>,
-    /// The outcomes of the operations that did not succeed, by node and request ID. They override the earlier record of
-    /// success.
-    corrections: BTreeMap<(u64, String), Outcome>,
+    /// By node and request ID.
+    endings: BTreeMap<(u64, String), Ending>,
     /// The operations whose step has been taken from a newer record, so that their older records add no second one.
     described: BTreeSet<(u64, String)>,
-    steps: Vec<(AccessStep, EvidenceStep)>,
+    steps: Vec<Logged>,
     /// By grant, the ID of the entity or group that got it.
     holders: BTreeMap<String, Option<String>>,
     /// The grants that were moved to another holder without being ended, which happens when two logins are linked.
     moves: BTreeMap<HeldRole, HeldRole>,
-    early_ends: BTreeMap<HeldRole, EvidenceStep>,
-    /// The reads, by grant ID, path and reader.
-    reads: BTreeMap<(String, String, String), EvidenceRead>,
-    has_untraced_grants: bool,
+    /// Each with whether a record proves that it was applied.
+    early_ends: BTreeMap<HeldRole, (EvidenceStep, bool)>,
+    /// Whether the period has a temporary grant that an earlier release recorded without its ID.
+    pub(super) has_untraced_grants: bool,
 }
 
 impl Ledger {
-    pub(super) fn new(projects: Option<Vec<ProjectId>>, period: Range<Timestamp>) -> Ledger {
-        Ledger {
-            project_ids: projects.map(|ids| ids.into_iter().map(AccessStep::project_id).collect()),
-            period,
-            corrections: BTreeMap::new(),
-            described: BTreeSet::new(),
-            steps: Vec::new(),
-            holders: BTreeMap::new(),
-            moves: BTreeMap::new(),
-            early_ends: BTreeMap::new(),
-            reads: BTreeMap::new(),
-            has_untraced_grants: false,
+    pub(super) fn of(records: Records, period: &Range<Timestamp>) -> Ledger {
+        let mut ledger = Ledger::default();
+        for record in records.into_values().rev() {
+            ledger.add(&record, period);
         }
+        ledger
     }
 
-    pub(super) fn items(&self) -> usize {
-        self.corrections.len()
-            + self.moves.len()
-            + self.described.len()
-            + self.early_ends.len()
-            + self.reads.len()
-    }
-
-    /// Whether the period has a temporary grant that cannot be listed, because an earlier release recorded it without a
-    /// grant ID.
-    pub(super) fn has_untraced_grants(&self) -> bool {
-        self.has_untraced_grants
-    }
-
-    /// Adds the next older record. A change is recorded as successful before it is proposed, and a later record
-    /// corrects that if it fails. A record that was corrected is skipped, or marked as unconfirmed if the outcome is
-    /// unknown.
-    pub(super) fn add(&mut self, record: &Record) {
+    /// A change is recorded as successful before it is proposed. A later record corrects that if it fails, and confirms
+    /// a step of access that was applied.
+    fn add(&mut self, record: &Record, period: &Range<Timestamp>) {
         let operation = (record.node, record.request_id.clone());
-        if record.outcome != Outcome::Ok {
-            self.corrections.insert(operation, record.outcome);
+        let is_confirmation = record.access.as_ref().is_some_and(|access| access.applied);
+        let ending = match record.outcome {
+            _ if is_confirmation => Some(Ending::Applied),
+            Outcome::Ok => None,
+            Outcome::Unavailable | Outcome::Error => Some(Ending::Unknown),
+            _ => Some(Ending::Refused),
+        };
+        self.endings.extend(ending.map(|ending| (operation.clone(), ending)));
+        let ending = self.endings.get(&operation).copied();
+        if record.outcome != Outcome::Ok || ending == Some(Ending::Refused) {
             return;
         }
-        self.add_reads(record);
-        let is_confirmed = match self.corrections.get(&operation) {
-            None => true,
-            Some(Outcome::Unavailable) => false,
-            Some(_) => return,
-        };
+        let is_applied = ending == Some(Ending::Applied);
         let taken = EvidenceStep {
             step: AccessEventKind::Ended.as_str().to_owned(),
             at: record.time,
             by: actor_of(record),
             reason: record.action.as_str().to_owned(),
             duration_secs: None,
-            is_confirmed,
+            is_confirmed: ending != Some(Ending::Unknown),
         };
-        self.add_early_ends(record, &taken);
-        let Some(access) = record.access.as_deref() else { return };
-        if self.described.insert(operation)
-            && self.project_ids.as_ref().is_none_or(|ids| ids.contains(&access.project_id))
+        self.has_untraced_grants |= record.action == Action::IdentityWrite
+            && !record.secrets.is_empty()
+            && record.access.is_none()
+            && !held_roles(record, |change| &change.added).is_empty()
+            && period.contains(&record.time);
+        self.add_early_ends(record, &taken, is_applied);
+        if let Some(access) = record.access.as_deref().filter(|_| !is_confirmation)
+            && self.described.insert(operation)
+            && !access.step.is_empty()
+            && access.step != taken.step
         {
             let AccessStep { step, reason, duration_secs, .. } = access.clone();
-            self.steps.push((access.clone(), EvidenceStep { step, reason, duration_secs, ..taken }));
-        }
-    }
-
-    fn add_reads(&mut self, record: &Record) {
-        let by = actor_of(record);
-        for used in &record.grants {
-            for path in BTreeSet::from_iter(record.read_under(used)) {
-                let key = (used.id.clone(), path.clone(), by.clone());
-                let new = EvidenceRead {
-                    path,
-                    by: by.clone(),
-                    count: 0,
-                    first_at: record.time,
-                    last_at: record.time,
-                };
-                let read = self.reads.entry(key).or_insert(new);
-                read.count += 1;
-                read.first_at = read.first_at.min(record.time);
-                read.last_at = read.last_at.max(record.time);
-            }
+            let step = EvidenceStep { step, reason, duration_secs, is_confirmed: is_applied, ..taken };
+            self.steps.push((access.clone(), step));
         }
     }
 
     /// Notes the temporary grants that this record ends or moves. Every change of rights is in the log, so this also
     /// finds grants that were ended by offboarding, a deletion or a restore. The reason for such an end is the name of
     /// that action.
-    fn add_early_ends(&mut self, record: &Record, end: &EvidenceStep) {
+    fn add_early_ends(&mut self, record: &Record, end: &EvidenceStep, is_applied: bool) {
         let added = held_roles(record, |change| &change.added);
-        self.has_untraced_grants |= record.action == Action::IdentityWrite
-            && !record.secrets.is_empty()
-            && record.access.is_none()
-            && !added.is_empty()
-            && self.period.contains(&record.time);
         let given_reason =
             record.access.as_ref().filter(|access| access.step == end.step).map(|access| &access.reason);
         let successor =
@@ -215,78 +133,131 @@ impl Ledger {
         {
             if let Some(new) = successor(&old.role, &old.until) {
                 self.moves.insert(old, new.clone());
-            } else {
+            } else if self.early_ends.get(&old).is_none_or(|(other, _)| other.at < end.at) {
+                // A grant that was ended again had outlasted the earlier attempt.
                 let reason = given_reason.unwrap_or(&end.reason).clone();
-                self.early_ends.entry(old).or_insert(EvidenceStep { reason, ..end.clone() });
+                self.early_ends.insert(old, (EvidenceStep { reason, ..end.clone() }, is_applied));
             }
         }
     }
 
-    /// Returns the entries that began in the period, oldest first. `is_covered_since` tells whether the logs are
-    /// complete from a given time on.
-    pub(super) fn into_entries(mut self, is_covered_since: impl Fn(Timestamp) -> bool) -> Vec<EvidenceEntry> {
-        let (mut first, later): (Vec<_>, Vec<_>) = std::mem::take(&mut self.steps)
-            .into_iter()
-            .rev()
-            .partition(|(access, _)| FIRST_STEPS.iter().any(|kind| kind.as_str() == access.step));
-        first.retain(|(_, step)| self.period.contains(&step.at));
-        let mut by_request = BTreeMap::<_, Vec<_>>::new();
-        for (access, step) in
-            later.iter().filter(|(access, _)| access.step != AccessEventKind::Ended.as_str())
-        {
-            by_request.entry(access.request.as_ref()).or_default().push((access, step));
-        }
+    pub(super) fn into_entries(mut self, stored: &StoredGrants, uses: &Uses) -> Vec<EvidenceEntry> {
         let mut entries = Vec::new();
-        for (access, step) in &first {
-            let following = access.request.as_ref().and_then(|id| by_request.get(&Some(id)));
-            let steps =
-                Vec::from_iter([(access, step)].into_iter().chain(following.into_iter().flatten().copied()));
-            let closing = CLOSING_STEPS.map(AccessEventKind::as_str);
-            let outcome =
-                steps.iter().rev().find_map(|(_, it)| closing.into_iter().find(|kind| *kind == it.step));
-            for (environment, level) in &access.levels {
+        for steps in self.take_histories() {
+            let Some((first, _)) = steps.first() else { continue };
+            for (environment, level) in &first.levels {
                 let mut entry = EvidenceEntry {
-                    request: access.request.clone(),
-                    project: access.project.clone(),
+                    request: first.request.clone(),
+                    project_id: first.project_id.clone(),
+                    project: first.project.clone(),
                     environment: environment.clone(),
                     level: level.clone(),
-                    holder: access.holder.clone(),
-                    steps: steps.iter().map(|(_, step)| (*step).clone()).collect(),
-                    outcome,
-                    is_complete: is_covered_since(step.at),
+                    holder: first.holder.clone(),
+                    has_first_step: name_among(&FIRST_STEPS, &first.step).is_some(),
                     ..EvidenceEntry::default()
                 };
-                let given = steps
-                    .iter()
-                    .flat_map(|(access, step)| access.gave.iter().map(move |grant| (grant, *step)));
-                // Match a direct grant by its environment. A request needs no match, because it has only one
-                // environment, and that may have been renamed before the approval.
-                let own =
-                    given.filter(|(grant, _)| access.request.is_some() || grant.environment == *environment);
-                own.for_each(|(grant, step)| self.add_grant(&mut entry, grant, step));
+                self.add_steps(&mut entry, &steps, stored, uses);
                 entries.push(entry);
             }
         }
         entries
     }
 
-    fn add_grant(&mut self, entry: &mut EvidenceEntry, grant: &GivenGrant, given: &EvidenceStep) {
+    /// Returns the steps of each request or direct grant, oldest first.
+    fn take_histories(&mut self) -> Vec<Vec<Logged>> {
+        let mut steps = std::mem::take(&mut self.steps);
+        steps.reverse();
+        steps.sort_by_key(|(_, step)| step.at);
+        let mut histories = Vec::new();
+        let mut by_request = BTreeMap::<String, Vec<Logged>>::new();
+        for (access, step) in steps {
+            match access.request.clone() {
+                Some(request) => by_request.entry(request).or_default().push((access, step)),
+                None if !access.gave.is_empty() => histories.push(vec![(access, step)]),
+                None => {}
+            }
+        }
+        // Clocks differ, so another node may have dated the decision before the request.
+        for mut steps in by_request.into_values() {
+            steps.sort_by_key(|(access, _)| name_among(&FIRST_STEPS, &access.step).is_none());
+            histories.push(steps);
+        }
+        histories
+    }
+
+    fn add_steps(&mut self, entry: &mut EvidenceEntry, steps: &[Logged], stored: &StoredGrants, uses: &Uses) {
+        let mut closing = None;
+        for (access, step) in steps {
+            // Match a direct grant by its environment. A request needs no match, because it has only one environment,
+            // and that may have been renamed before the approval.
+            let grant =
+                access.gave.iter().find(|it| access.request.is_some() || it.environment == entry.environment);
+            let is_confirmed = step.is_confirmed
+                || grant.is_some_and(|grant| stored.has(&grant.id) || uses.has(&grant.id))
+                || (step.step == AccessEventKind::Requested.as_str() && steps.len() > 1);
+            let taken = EvidenceStep { is_confirmed, ..step.clone() };
+            match name_among(&CLOSING_STEPS, &step.step) {
+                // A request is closed once, so any other attempt to close it was not applied.
+                Some(_) if closing.as_ref().is_some_and(|it: &Closing<'_>| it.step.is_confirmed) => {}
+                Some(outcome) => {
+                    closing = Some(Closing { outcome, step: taken, grant, is_marked: step.is_confirmed })
+                }
+                None => entry.steps.push(taken),
+            }
+        }
+        let Some(Closing { outcome, mut step, grant, is_marked }) = closing else { return };
+        entry.outcome = Some(outcome);
+        let mut end = None;
+        if let Some(grant) = grant {
+            entry.grant = Some(grant.id.clone());
+            entry.starts_at = Some(step.at);
+            end = self.add_end(entry, grant, stored);
+            // Only a stored grant can be ended.
+            step.is_confirmed |= end.is_some();
+            entry.lacks_changes = entry.level == "write" && step.is_confirmed && !is_marked;
+        }
+        let position =
+            entry.steps.iter().take_while(|it| it.step != AccessEventKind::Acknowledged.as_str()).count();
+        entry.steps.insert(position, step);
+        entry.steps.extend(end);
+    }
+
+    /// Sets when the grant ends, and returns the step that ended it early.
+    fn add_end(
+        &mut self,
+        entry: &mut EvidenceEntry,
+        grant: &GivenGrant,
+        stored: &StoredGrants,
+    ) -> Option<EvidenceStep> {
         let holder = self.holders.remove(&grant.id).flatten();
         let mut held = HeldRole { role: grant.role.clone(), until: grant.until.clone(), holder };
         while let Some(moved) = self.moves.remove(&held) {
             held = moved;
         }
-        let early_end = self.early_ends.remove(&held);
-        let confirmed_end = early_end.as_ref().filter(|end| end.is_confirmed).map(|end| end.at);
-        entry.grant = Some(grant.id.clone());
-        entry.starts_at = Some(given.at);
-        entry.ends_at = confirmed_end.or(parse_rfc3339(&grant.until).ok());
-        entry.steps.extend(early_end);
-        entry.steps.sort_by_key(|step| step.at);
-        let own = (grant.id.clone(), String::new(), String::new())..;
-        let reads = self.reads.range(own).take_while(|((id, ..), _)| *id == grant.id);
-        entry.reads.extend(reads.map(|(_, read)| read.clone()));
+        let stored = stored.with_true_end(&grant.id);
+        // Only a step of access has a confirmation. For any other end, the state tells whether the grant outlasted it.
+        let end = self.early_ends.remove(&held).map(|(end, is_applied)| EvidenceStep {
+            is_confirmed: is_applied || stored.map_or(end.is_confirmed, |grant| grant.is_ended),
+            ..end
+        });
+        let logged = end.as_ref().filter(|end| end.is_confirmed).map(|end| end.at);
+        entry.ends_at = logged.or(stored.map(|grant| grant.ends_at)).or(parse_rfc3339(&grant.until).ok());
+        entry.is_grant_stored = stored.is_some();
+        end
     }
+}
+
+/// The step that decided a request, or gave a direct grant.
+struct Closing<'a> {
+    outcome: &'static str,
+    step: EvidenceStep,
+    grant: Option<&'a GivenGrant>,
+    /// Whether a record confirms it. Those of 0.8.0 have none.
+    is_marked: bool,
+}
+
+fn name_among(kinds: &[AccessEventKind], step: &str) -> Option<&'static str> {
+    kinds.iter().map(|kind| kind.as_str()).find(|name| *name == step)
 }
 
 fn held_roles(record: &Record, side: fn(&RightsRecord) -> &Vec<RightsItem>) -> Vec<HeldRole> {
@@ -299,10 +270,6 @@ fn held_roles(record: &Record, side: fn(&RightsRecord) -> &Vec<RightsItem>) -> V
             holder: change.holder.id.clone(),
         })
     }))
-}
-
-fn actor_of(record: &Record) -> String {
-    record.entity.as_ref().map_or(&record.actor, |entity| &entity.login).clone()
 }
 
 #[cfg(test)]
@@ -329,12 +296,16 @@ mod tests {
             let access = json!({"step": "given_temporary", "levels": [["prod", "read"]], "gave": gave});
             record(hour, &[(holder, "added")], &access)
         };
-        let mut ledger = Ledger::new(None, Timestamp::EPOCH..Timestamp::from_unix_ms(u64::MAX));
-        ledger.add(&record(4, &[("linked", "removed")], &Value::Null));
-        ledger.add(&record(3, &[("dee", "removed"), ("linked", "added")], &Value::Null));
-        ledger.add(&give(2, "dee"));
-        ledger.add(&give(1, "bob"));
-        let ends = Vec::from_iter(ledger.into_entries(|_| true).iter().map(|entry| entry.ends_at));
+        let records = [
+            give(1, "bob"),
+            give(2, "dee"),
+            record(3, &[("dee", "removed"), ("linked", "added")], &Value::Null),
+            record(4, &[("linked", "removed")], &Value::Null),
+        ];
+        let period = Timestamp::EPOCH..Timestamp::from_unix_ms(u64::MAX);
+        let ledger = Ledger::of(records.map(|record| ((1, record.seq), record)).into(), &period);
+        let entries = ledger.into_entries(&StoredGrants::default(), &Uses::new(period));
+        let ends = Vec::from_iter(entries.iter().map(|entry| entry.ends_at));
         assert_eq!(ends, [UNTIL, "2026-01-01T04:00:00Z"].map(|end| parse_rfc3339(end).ok()));
     }
 }

@@ -1,0 +1,138 @@
+//! Collects what was read, written and deleted under each temporary grant in a period.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use hyperion_vault_audit::{GrantUse, Outcome, Record, UseKind};
+use hyperion_vault_core::time::Timestamp;
+
+use super::entry::{EvidenceEntry, actor_of};
+
+/// How often one login read, wrote or deleted one secret.
+#[derive(Clone)]
+pub struct EvidenceUse {
+    pub path: String,
+    pub by: String,
+    pub count: u64,
+    pub first_at: Timestamp,
+    pub last_at: Timestamp,
+}
+
+/// What one login did with one secret.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Subject {
+    kind: UseKind,
+    path: String,
+    by: String,
+}
+
+/// The node and ID of a request.
+type Operation = (u64, String);
+
+#[derive(Default)]
+struct GrantUses {
+    reads: BTreeMap<Subject, EvidenceUse>,
+    /// These are not counted yet, because a later record can repeat or correct each.
+    changes: BTreeMap<Subject, BTreeMap<Operation, Timestamp>>,
+}
+
+pub(super) struct Uses {
+    period: Range<Timestamp>,
+    /// Also has the grants that were used only outside the period.
+    by_grant: BTreeMap<String, GrantUses>,
+    items: usize,
+    has_unlisted_grants: bool,
+}
+
+impl EvidenceUse {
+    fn new(subject: &Subject, at: Timestamp) -> EvidenceUse {
+        EvidenceUse {
+            path: subject.path.clone(),
+            by: subject.by.clone(),
+            count: 0,
+            first_at: at,
+            last_at: at,
+        }
+    }
+
+    fn add(&mut self, at: Timestamp) {
+        self.count += 1;
+        self.first_at = self.first_at.min(at);
+        self.last_at = self.last_at.max(at);
+    }
+}
+
+impl Uses {
+    pub(super) fn new(period: Range<Timestamp>) -> Uses {
+        Uses { period, by_grant: BTreeMap::new(), items: 0, has_unlisted_grants: false }
+    }
+
+    pub(super) fn items(&self) -> usize {
+        self.items + self.by_grant.len()
+    }
+
+    /// Adds a node's next newer record.
+    pub(super) fn add(&mut self, record: &Record) {
+        let is_inside = self.period.contains(&record.time);
+        for used in &record.grants {
+            if used.id == GrantUse::FURTHER {
+                self.has_unlisted_grants |= is_inside;
+                continue;
+            }
+            let own = self.by_grant.entry(used.id.clone()).or_default();
+            for (kind, path) in BTreeSet::from_iter(record.uses_under(used)) {
+                let subject = Subject { kind, path, by: actor_of(record) };
+                let operation = (record.node, record.request_id.clone());
+                match record.outcome {
+                    Outcome::Ok if !is_inside => {}
+                    Outcome::Ok if kind == UseKind::Read => {
+                        let new = EvidenceUse::new(&subject, record.time);
+                        let read = own.reads.entry(subject).or_insert(new);
+                        self.items += usize::from(read.count == 0);
+                        read.add(record.time);
+                    }
+                    Outcome::Ok => {
+                        own.changes.entry(subject).or_default().entry(operation).or_insert(record.time);
+                        self.items += 1;
+                    }
+                    // The change may still have been made.
+                    Outcome::Unavailable | Outcome::Error => {}
+                    _ => {
+                        if let Some(changes) = own.changes.get_mut(&subject) {
+                            changes.remove(&operation);
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    /// Whether a request had the grant, which proves that it was given.
+    pub(super) fn has(&self, grant: &str) -> bool {
+        self.by_grant.contains_key(grant)
+    }
+
+    /// See [`GrantUse::FURTHER`].
+    pub(super) fn has_unlisted_grants(&self) -> bool {
+        self.has_unlisted_grants
+    }
+
+    /// Whether a grant that none of the entries has was used in the period.
+    pub(super) fn has_grant_outside(&self, entries: &[EvidenceEntry]) -> bool {
+        let known = BTreeSet::from_iter(entries.iter().filter_map(|entry| entry.grant.as_ref()));
+        let mut used =
+            self.by_grant.iter().filter(|(_, own)| !own.reads.is_empty() || !own.changes.is_empty());
+        used.any(|(id, _)| !known.contains(id))
+    }
+
+    pub(super) fn add_to(&self, entry: &mut EvidenceEntry) {
+        let Some(own) = entry.grant.as_ref().and_then(|id| self.by_grant.get(id)) else { return };
+        entry.reads.extend(own.reads.values().cloned());
+        for (subject, changes) in &own.changes {
+            let Some(first) = changes.values().next() else { continue };
+            let mut used = EvidenceUse::new(subject, *first);
+            changes.values().for_each(|at| used.add(*at));
+            if subject.kind == UseKind::Write { entry.writes.push(used) } else { entry.deletions.push(used) }
+        }
+    }
+}
