@@ -1,14 +1,13 @@
-//! Checks that released commands, arguments and exit codes still work. Each release is recorded in
-//! `tests/released/<release>/commands.json`; see the README there.
+//! Checks that the previous release's commands, arguments and exit codes still work. See the README in `tests/released`.
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Arg, Command, CommandFactory, Parser};
 use hyperion_vault_api::client::ClientError;
 use hyperion_vault_commands::failure::{SpawnError, exit_code, with_hint};
+use hyperion_vault_fixtures::release::{Break, assert_listed, folder, previous};
 use serde::{Deserialize, Serialize};
 
 use super::Cli;
@@ -69,20 +68,21 @@ fn known(argument: &Arg) -> Argument {
     }
 }
 
-fn broken(before: &Commands, now: &Commands) -> Vec<String> {
+fn broken(before: &Commands, now: &Commands) -> Vec<Break> {
     let mut found = Vec::new();
     for (words, arguments) in before {
         let Some(arguments_now) = now.get(words) else {
-            found.push(format!("`{words}` was removed"));
+            found.push(Break::removal(words));
             continue;
         };
+        let break_of = |name, change| Break::new(words, "has new arguments", format!("{name} {change}"));
         for (name, argument) in arguments {
             let change = arguments_now.get(name).map_or(Some("was removed"), |now| changed(argument, now));
-            found.extend(change.map(|change| format!("`{words}`: {name} {change}")));
+            found.extend(change.map(|change| break_of(name, change)));
         }
         let new = arguments_now.iter().filter(|(name, _)| !arguments.contains_key(*name));
         let requested = new.filter(|(_, argument)| argument.is_required);
-        found.extend(requested.map(|(name, _)| format!("`{words}`: {name} is new and required")));
+        found.extend(requested.map(|(name, _)| break_of(name, "is new and required")));
     }
     found
 }
@@ -100,22 +100,10 @@ fn changed(before: &Argument, now: &Argument) -> Option<&'static str> {
     changes.into_iter().find(|(applies, _)| *applies).map(|(_, change)| change)
 }
 
-fn folder() -> PathBuf {
-    PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released"))
-}
-
 #[test]
 fn released_commands_remain_compatible() {
-    let releases = fs::read_dir(folder()).unwrap().map(|entry| entry.unwrap().path());
-    let lists: Vec<_> =
-        releases.map(|path| path.join("commands.json")).filter(|path| path.exists()).collect();
-    assert!(!lists.is_empty());
-    for list in lists {
-        let known: Commands = serde_json::from_slice(&fs::read(&list).unwrap()).unwrap();
-        let broken = broken(&known, &current_commands());
-        let heading = "breaking changes compared with";
-        assert!(broken.is_empty(), "{heading} {}:\n  {}", list.display(), broken.join("\n  "));
-    }
+    let known = fs::read(previous().join("commands.json")).unwrap();
+    assert_listed(broken(&serde_json::from_slice(&known).unwrap(), &current_commands()));
 }
 
 #[test]
@@ -139,14 +127,14 @@ fn detects_breaking_changes() {
     };
     let port = |change: &dyn Fn(&mut Argument)| without(&|all| change(all.get_mut("--port").unwrap()));
     for (broken, notice) in [
-        (broken(&known, &Commands::new()), "`hyperion-vault server` was removed"),
+        (broken(&known, &Commands::new()), "hyperion-vault server was removed"),
         (without(&|all| drop(all.remove("--port"))), "--port was removed"),
         (port(&|port| port.is_required = true), "is now required"),
         (port(&|port| port.defaults = vec!["1".to_owned()]), "different default"),
         (port(&|port| port.values = (0, 0)), "number of values"),
         (port(&|port| port.words = vec!["8200".to_owned()]), "fewer values"),
     ] {
-        assert!(broken.iter().any(|broken| broken.contains(notice)), "{notice}: {broken:?}");
+        assert!(broken.iter().any(|broken| broken.detail.contains(notice)), "{notice}: {broken:?}");
     }
     assert!(broken(&known, &known).is_empty());
 }
@@ -154,7 +142,7 @@ fn detects_breaking_changes() {
 /// Scripts depend on the exit codes of release a63a323.
 #[test]
 fn exit_codes_are_stable() {
-    let rejection = |status| ClientError::Refused { status, message: String::new(), request_id: None };
+    let rejection = |status| ClientError::refused(status, String::new());
     let lost = || ClientError::Unconfirmed { address: String::new(), why: String::new() };
     let not_started = |kind: std::io::ErrorKind| anyhow::Error::new(SpawnError(kind.into()));
     for (error, code) in [

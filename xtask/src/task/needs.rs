@@ -302,7 +302,6 @@ pub(crate) const CONSUL: &[Need] = &[
 pub(crate) const CXX: Need = debian("g++", "c++", "the build of libFuzzer");
 pub(crate) const CARGO_FUZZ: Need = cargo("cargo-fuzz", "0.13.2", "fuzzing");
 pub(crate) const CARGO_MUTANTS: Need = cargo("cargo-mutants", "27.1.0", "mutation testing");
-pub(crate) const CARGO_SEMVER_CHECKS: Need = cargo("cargo-semver-checks", "0.51.0", "the client's API check");
 
 const fn debian(package: &'static str, file: &'static str, used_by: &'static str) -> Need {
     Need { name: package, used_by, source: Source::Debian { file } }

@@ -4,6 +4,7 @@ mod accounts;
 mod concurrent;
 mod exposure;
 mod failover;
+mod mysql_target;
 mod policies;
 
 use std::time::Duration;

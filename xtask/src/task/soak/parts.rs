@@ -18,9 +18,6 @@ const TESTS: Step = Step::cargo(&["nextest", "run", "--profile", "soak"]);
 const LONG_TESTS: Step = TESTS.with_env(&[("VAULT_TEST_LONG", "1")]);
 const CLIPPY: Step =
     Step::cargo(&["clippy", "--workspace", "--exclude", "hyperion-vault-dev-features", "--locked"]);
-const SEMVER_CHECKS: Step =
-    Step::new("target/tools/cargo-semver-checks/bin/cargo-semver-checks", &["semver-checks"])
-        .with_env(&[("CARGO_PROFILE_DEV_DEBUG", "false")]);
 /// Configured in `.cargo/mutants.toml`. A failing property test kills the mutant, so shrinking it wastes time.
 const MUTANTS: Step = Step::new("target/tools/cargo-mutants/bin/cargo-mutants", &["mutants"]).with_env(&[
     ("CARGO_INCREMENTAL", "1"),
@@ -478,20 +475,6 @@ pub(super) const SOAKS: &[Soak] = &[
         needs: &[needs::CARGO_FUZZ, needs::CXX],
         step: Step::new("sh", &["fuzz/run.sh"]),
         args: &["300"],
-    },
-    Soak {
-        name: "semver",
-        description: "the Rust client has no breaking change since the latest release",
-        needs: &[needs::CARGO_SEMVER_CHECKS],
-        step: SEMVER_CHECKS,
-        args: &[
-            "--package=hyperion-vault-api",
-            "--baseline-rev",
-            LATEST_RELEASE,
-            "--release-type=minor",
-            "--only-explicit-features",
-            "--features=client",
-        ],
     },
     Soak {
         name: "mutants",

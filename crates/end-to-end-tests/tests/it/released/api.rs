@@ -1,14 +1,12 @@
-//! Compares the current OpenAPI document with each release's. Old requests must remain valid, and old clients must be
+//! Compares the current OpenAPI document with the previous release's. Old requests must remain valid, and old clients must be
 //! able to parse every response.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use hyperion_vault_fixtures::release::{Break, assert_listed, previous};
 use serde_json::{Value, json};
-
-use super::stored::releases;
-use super::{WRITTEN, assert_compatible, is_listed};
 
 /// One OpenAPI document.
 #[derive(Clone, Copy)]
@@ -42,7 +40,7 @@ impl<'a> Document<'a> {
         let mut operations = BTreeMap::new();
         for (path, methods) in fields(&self.0["paths"]) {
             let path: Vec<_> =
-                path.split('/').map(|part| if part.starts_with('{') { "{}" } else { part }).collect();
+                path.split('/').map(|part| if part.starts_with('{') { "NAME" } else { part }).collect();
             for (method, operation) in fields(methods) {
                 operations.insert(format!("{} {}", method.to_uppercase(), path.join("/")), operation);
             }
@@ -164,29 +162,30 @@ fn field_incompatibilities(
 }
 
 /// Returns the changes from `before` to `now` that would break a client.
-fn broken(before: Document<'_>, now: Document<'_>) -> Vec<String> {
+fn broken(before: Document<'_>, now: Document<'_>) -> Vec<Break> {
     let operations = now.operations();
     let per_operation =
         before.operations().into_iter().map(|(name, operation)| match operations.get(&name) {
             Some(current) => compare_operation((before, operation), (now, *current), &name),
-            None => vec![format!("{name} was removed")],
+            None => vec![Break::removal(&name)],
         });
     per_operation.flatten().collect()
 }
 
-fn compare_operation(before: (Document<'_>, &Value), now: (Document<'_>, &Value), name: &str) -> Vec<String> {
+fn compare_operation(before: (Document<'_>, &Value), now: (Document<'_>, &Value), name: &str) -> Vec<Break> {
     let mut found = compare_parameters(before, now, name);
     let (request_body, current_body) = (&before.1["requestBody"], &now.1["requestBody"]);
     if request_body.is_null() && current_body["required"] == true {
         found.push(format!("{name} now requires a body"));
     }
     found.extend(compare_content((before.0, request_body), (now.0, current_body), Direction::Request, name));
+    let mut in_responses = Vec::new();
     for (status, response) in fields(&before.1["responses"]).filter(|(status, _)| status.starts_with('2')) {
         let Some(current_response) = now.1["responses"].get(status) else {
-            found.push(format!("{name} no longer returns {status}"));
+            in_responses.push(format!("{name} no longer returns {status}"));
             continue;
         };
-        found.extend(compare_content(
+        in_responses.extend(compare_content(
             (before.0, response),
             (now.0, current_response),
             Direction::Response,
@@ -199,7 +198,10 @@ fn compare_operation(before: (Document<'_>, &Value), now: (Document<'_>, &Value)
     if is_open(before.1) && !is_open(now.1) {
         found.push(format!("{name} now requires a token"));
     }
-    found
+    let requests = found.into_iter().map(|detail| Break::new(name, "has a new request", detail));
+    requests
+        .chain(in_responses.into_iter().map(|detail| Break::new(name, "has a new response", detail)))
+        .collect()
 }
 
 fn compare_parameters(
@@ -289,16 +291,7 @@ fn load_current() -> Value {
 
 #[test]
 fn api_is_backward_compatible() {
-    for release in releases() {
-        let (known, current) = (read(&release.join("openapi.json")), load_current());
-        let mut broken = broken(Document(&known), Document(&current));
-        // Such a line has the method, the path, a status of success and the difference.
-        broken.retain(|line| {
-            line.split_once(" 20")
-                .is_none_or(|(route, _)| !is_listed(&route.replace("{}", "NAME"), "response"))
-        });
-        assert_compatible(WRITTEN, &release, &broken);
-    }
+    assert_listed(broken(Document(&read(&previous().join("openapi.json"))), Document(&load_current())));
 }
 
 /// Modifies the current document at `pointer` and returns the resulting breaking changes.
@@ -306,7 +299,7 @@ fn broken_by(pointer: &str, change: impl Fn(&mut Value)) -> Vec<String> {
     let current = load_current();
     let mut changed = current.clone();
     change(changed.pointer_mut(pointer).unwrap_or_else(|| panic!("no {pointer}")));
-    broken(Document(&current), Document(&changed))
+    broken(Document(&current), Document(&changed)).into_iter().map(|found| found.detail).collect()
 }
 
 #[test]

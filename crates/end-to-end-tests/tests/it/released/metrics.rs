@@ -1,6 +1,19 @@
 //! Metric names and labels, on which dashboards and alerts depend.
 
 use std::collections::BTreeSet;
+use std::fs;
+
+use hyperion_vault_fixtures::release::{Break, assert_listed, previous};
+use reqwest::Method;
+
+use crate::vault::Vault;
+
+/// `vault` has replayed the previous release's requests, so it must have the same series.
+pub(super) async fn assert_kept(vault: &Vault) {
+    let shown = series(&vault.admin(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap());
+    let known = fs::read_to_string(previous().join("metrics.txt")).unwrap();
+    assert_listed(known.lines().filter(|series| !shown.contains(*series)).map(Break::removal));
+}
 
 /// Returns the series in OpenMetrics text, without values. A histogram's buckets count as one series.
 pub(super) fn series(text: &str) -> BTreeSet<String> {

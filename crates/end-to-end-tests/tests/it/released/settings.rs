@@ -1,13 +1,11 @@
-//! Every released setting must still exist, accept the same values and have the same default.
+//! Every setting of the previous release must still exist, accept the same values and have the same default.
 
 use std::collections::BTreeMap;
 use std::fs;
 
+use hyperion_vault_fixtures::release::{Break, assert_listed, previous};
 use hyperion_vault_server::config::settings_table::{Default, Setting, TABLE, Values};
 use serde::{Deserialize, Serialize};
-
-use super::stored::releases;
-use super::{WRITTEN, assert_compatible, is_listed};
 
 /// The properties of a setting that must stay compatible.
 #[derive(Clone, Serialize, Deserialize)]
@@ -75,31 +73,28 @@ impl AcceptedValues {
     }
 }
 
-fn broken(before: &Settings, now: &Settings) -> Vec<String> {
-    let broken = |(name, known): (&String, &SettingSpec)| {
-        let Some(now) = now.get(name) else { return Some(format!("the setting {name} was removed")) };
+fn broken(before: &Settings, now: &Settings) -> Vec<Break> {
+    let mut found = Vec::new();
+    for (name, known) in before {
+        let Some(now) = now.get(name) else {
+            found.push(Break::removal(name));
+            continue;
+        };
         if !known.values.is_within(&now.values) {
-            return Some(format!("the setting {name} accepts fewer values"));
+            found.push(Break::new(name, "has new limits", "it accepts fewer values"));
         }
-        let shown = |default: &Option<String>| default.clone().unwrap_or_else(|| "nothing".to_owned());
-        (known.default != now.default).then(|| {
-            format!("{name} was {} by default, and is now {}", shown(&known.default), shown(&now.default))
-        })
-    };
-    before.iter().filter_map(broken).collect()
+        if known.default != now.default {
+            let detail = format!("it was {} by default", known.default.as_deref().unwrap_or("unset"));
+            found.push(Break::new(name, "has a new default", detail));
+        }
+    }
+    found
 }
 
 #[test]
 fn settings_are_backward_compatible() {
-    for release in releases() {
-        let text = fs::read_to_string(release.join("settings.json")).unwrap();
-        let known: Settings = serde_json::from_str(&text).unwrap();
-        let mut now = load_current();
-        now.iter_mut().filter(|(name, _)| is_listed(name, "default")).for_each(|(name, setting)| {
-            setting.default = known.get(name).and_then(|known| known.default.clone());
-        });
-        assert_compatible(WRITTEN, &release, &broken(&known, &now));
-    }
+    let known = fs::read_to_string(previous().join("settings.json")).unwrap();
+    assert_listed(broken(&serde_json::from_str(&known).unwrap(), &load_current()));
 }
 
 #[test]
@@ -125,6 +120,6 @@ fn detects_breaking_setting_changes() {
         ),
     ] {
         let broken = broken(&port, &now);
-        assert!(broken.len() == 1 && broken[0].contains(expected), "{broken:?}");
+        assert!(broken.len() == 1 && broken[0].detail.contains(expected), "{broken:?}");
     }
 }

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+pub(super) use hyperion_vault_fixtures::release::folder;
 use hyperion_vault_fixtures::wait::until;
 use hyperion_vault_fixtures::{faketime, prerequisite};
 use reqwest::{Method, StatusCode};
@@ -18,11 +19,6 @@ use crate::vault::Vault;
 
 /// The age identity file that opens a release's backup.
 pub(super) const RECOVERY_KEY: &str = "recovery.key";
-
-/// Returns the fixture root, which has one directory per release.
-pub(super) fn folder() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../cli/tests/released")
-}
 
 /// Returns the directory of each recorded release.
 pub(super) fn releases() -> Vec<PathBuf> {
