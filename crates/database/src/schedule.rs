@@ -1,28 +1,28 @@
 //! Cron schedules with five fields: minute, hour, day of month, month and day of week. Times are in UTC.
 
+use chrono::DateTime;
+use croner::Cron;
+use croner::parser::CronParser;
 use hyperion_vault_core::time::Timestamp;
-use jiff::civil::Date;
-use jiff::tz::Offset;
 use serde::{Deserialize, Serialize};
 
-use crate::time::calendar;
-
 const TEXT_BYTES_MAX: usize = 512;
-const MINUTE_MS: u64 = 60_000;
-const DAY_MINUTES: u64 = 1_440;
-/// The longest gap in a schedule that ever matches: 29 February, across a century that is not a leap year.
-const SEARCHED_DAYS_MAX: u64 = 8 * 366;
+/// Any step from this one on leaves only the start of a range.
+const STEP_MAX: u64 = 60;
+const FIELDS: [(&str, &str); 5] = [
+    ("minute", "0 to 59"),
+    ("hour", "0 to 23"),
+    ("day of month", "1 to 31"),
+    ("month", "1 to 12"),
+    ("day of week", "0 to 7"),
+];
 
-const MONTHS: [&str; 12] =
-    ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
-const WEEKDAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
-
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum ScheduleError {
     #[error("expected five fields: minute, hour, day of month, month and day of week")]
     Shape,
-    #[error("the {name} must be *, or numbers and ranges from {min} to {max}, each with an optional /step")]
-    Field { name: &'static str, min: u8, max: u8 },
+    #[error("the {name} must be *, or numbers and ranges from {range}, each with an optional /step")]
+    Field { name: &'static str, range: &'static str },
     #[error("no date matches it")]
     Never,
 }
@@ -31,40 +31,19 @@ pub(crate) enum ScheduleError {
 #[serde(try_from = "String", into = "String")]
 pub(crate) struct Schedule {
     text: String,
-    minutes: Values,
-    hours: Values,
-    days: Values,
-    months: Values,
-    weekdays: Values,
-}
-
-/// The values that a field matches.
-#[derive(Clone, Copy, PartialEq)]
-struct Values {
-    bits: u64,
-    is_wildcard: bool,
+    cron: Box<Cron>,
 }
 
 impl TryFrom<String> for Schedule {
     type Error = ScheduleError;
 
     fn try_from(text: String) -> Result<Schedule, ScheduleError> {
-        let fields: Vec<&str> = text.split_whitespace().take(6).collect();
-        let (&[minutes, hours, days, months, weekdays], ..=TEXT_BYTES_MAX) = (fields.as_slice(), text.len())
-        else {
+        if text.len() > TEXT_BYTES_MAX || text.split_whitespace().count() != FIELDS.len() {
             return Err(ScheduleError::Shape);
-        };
-        let parse = |text, name, min, max, names| {
-            Values::parse(text, min, max, names).ok_or(ScheduleError::Field { name, min, max })
-        };
-        let schedule = Schedule {
-            minutes: parse(minutes, "minute", 0, 59, &[])?,
-            hours: parse(hours, "hour", 0, 23, &[])?,
-            days: parse(days, "day of month", 1, 31, &[])?,
-            months: parse(months, "month", 1, 12, &MONTHS)?,
-            weekdays: parse(weekdays, "day of week", 0, 6, &WEEKDAYS)?,
-            text,
-        };
+        }
+        let fields: Vec<String> = text.split_whitespace().map(standard_field).collect();
+        let cron = parse(&fields).ok_or_else(|| invalid_field(&fields))?;
+        let schedule = Schedule { text, cron: Box::new(cron) };
         schedule.find_after(Timestamp::EPOCH).ok_or(ScheduleError::Never)?;
         Ok(schedule)
     }
@@ -84,62 +63,44 @@ impl Schedule {
     }
 
     fn find_after(&self, at: Timestamp) -> Option<Timestamp> {
-        let start_of = |minute: u64| Timestamp::from_unix_ms(minute.saturating_mul(MINUTE_MS));
-        let first = at.as_unix_ms() / MINUTE_MS + 1;
-        (first / DAY_MINUTES..=first / DAY_MINUTES + SEARCHED_DAYS_MAX)
-            .filter(|day| self.matches(Offset::UTC.to_datetime(calendar(start_of(day * DAY_MINUTES))).date()))
-            .flat_map(|day| first.max(day * DAY_MINUTES)..(day + 1) * DAY_MINUTES)
-            .find(|minute| self.hours.contains(minute / 60 % 24) && self.minutes.contains(minute % 60))
-            .map(start_of)
-    }
-
-    /// As in cron, a date needs to match only one of the two day fields if both are restricted.
-    fn matches(&self, date: Date) -> bool {
-        let has = |values: Values, value: i8| values.contains(value.unsigned_abs().into());
-        let is_day = has(self.days, date.day());
-        let is_weekday = has(self.weekdays, date.weekday().to_sunday_zero_offset());
-        let needs_both = self.days.is_wildcard || self.weekdays.is_wildcard;
-        has(self.months, date.month()) && if needs_both { is_day && is_weekday } else { is_day || is_weekday }
+        let at = DateTime::from_timestamp((at.as_unix_ms() / 1_000).try_into().ok()?, 0)?;
+        let next = self.cron.find_next_occurrence(&at, false).ok()?;
+        Some(Timestamp::from_unix_ms(next.timestamp_millis().try_into().ok()?))
     }
 }
 
-impl Values {
-    /// `names` are alternatives for the numbers from `min`.
-    fn parse(text: &str, min: u8, max: u8, names: &[&str]) -> Option<Values> {
-        let number = |text: &str| {
-            let named = (min..=max).zip(names).find(|(_, name)| name.eq_ignore_ascii_case(text));
-            named.map(|(number, _)| number).or_else(|| text.parse().ok())
-        };
-        let mut values = Values { bits: 0, is_wildcard: false };
-        for item in text.split(',') {
-            let (range, step) = match item.split_once('/') {
-                Some((range, step)) => (range, Some(step.parse::<usize>().ok().filter(|step| *step > 0)?)),
-                None => (item, None),
-            };
-            let is_wildcard = matches!(range, "*" | "?");
-            let (first, last) = match range.split_once('-') {
-                Some((first, last)) => (number(first)?, number(last)?),
-                None if is_wildcard => (min, max),
-                None => (number(range)?, if step.is_some() { max } else { number(range)? }),
-            };
-            if first < min || last > max || first > last {
-                return None;
-            }
-            let step = step.unwrap_or(1);
-            values.is_wildcard |= is_wildcard && step == 1;
-            values.bits |= (first..=last).step_by(step).fold(0, |bits, value| bits | (1 << value));
-        }
-        Some(values)
-    }
+fn parse(fields: &[String]) -> Option<Cron> {
+    CronParser::builder().sloppy_ranges(true).build().parse(&fields.join(" ")).ok()
+}
 
-    fn contains(self, value: u64) -> bool {
-        (self.bits >> value) & 1 == 1
-    }
+/// Names the first field that is invalid on its own, because croner's errors do not.
+fn invalid_field(fields: &[String]) -> ScheduleError {
+    let only = |kept| {
+        (0..).zip(fields).map(move |(at, field)| if at == kept { field.clone() } else { "*".to_owned() })
+    };
+    let invalid = (0..).zip(FIELDS).find(|(at, _)| parse(&Vec::from_iter(only(*at))).is_none());
+    invalid.map_or(ScheduleError::Shape, |(_, (name, range))| ScheduleError::Field { name, range })
+}
+
+/// Translates what Vault's grammar reads differently from croner's.
+///
+/// A date must match only one of the two day fields, unless one of them is a wildcard. Vault also takes `?`, `*/1` and a
+/// list that contains one of them for a wildcard. It reads `sun` as 0 at the end of a range, and allows any step.
+fn standard_field(field: &str) -> String {
+    let field = field.to_ascii_lowercase().replace('?', "*").replace("sun", "0").replace('+', "");
+    let item = |item: &str| match item.split_once('/').map(|(range, step)| (range, step.parse::<u64>())) {
+        Some(("*", Ok(1))) => "*".to_owned(),
+        Some((range, Ok(step))) => format!("{range}/{}", step.min(STEP_MAX)),
+        _ => item.to_owned(),
+    };
+    let items: Vec<String> = field.split(',').map(item).collect();
+    if items.iter().any(|item| item == "*") { "*".to_owned() } else { items.join(",") }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::time::calendar;
 
     #[test]
     fn finds_next_matching_minute() {
@@ -155,6 +116,12 @@ mod tests {
             ("30 2 * * mon-wed", "2027-01-18T02:30:00Z"),
             ("0 0 1 mar,Sep *", "2027-03-01T00:00:00Z"),
             ("0 0 20 * 0", "2027-01-17T00:00:00Z"),
+            ("0 0 20 * 7", "2027-01-17T00:00:00Z"),
+            ("0 0 */1 * mon", "2027-01-18T00:00:00Z"),
+            ("0 0 16,* * mon", "2027-01-18T00:00:00Z"),
+            ("0 0 */2 * mon", "2027-01-17T00:00:00Z"),
+            ("5/99999 9 * * *", "2027-01-15T09:05:00Z"),
+            ("? ? ? ? 0-sun", "2027-01-17T00:00:00Z"),
             ("0 0 29 2 *", "2028-02-29T00:00:00Z"),
         ] {
             let next = Schedule::try_from(text.to_owned()).unwrap().next_after(from);
@@ -171,7 +138,7 @@ mod tests {
             ("*/0 * * * *", "minute"),
             ("0 5-3 * * *", "hour"),
             ("0 0 0 * *", "day of month"),
-            ("0 0 * * 7", "day of week"),
+            ("0 0 * * 8", "day of week"),
             ("0 0 30 2 *", "no date"),
         ] {
             let error = Schedule::try_from(text.to_owned()).err().unwrap().to_string();
