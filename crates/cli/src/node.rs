@@ -16,15 +16,12 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
 
     use hyperion_vault_commands::admin::engines::ENGINES;
-    use hyperion_vault_core::ports::Entropy;
-    use hyperion_vault_platform::OsEntropy;
 
     #[test]
     fn client_knows_every_engine_of_the_server() {
-        let engines = hyperion_vault_server::engines(&(Arc::new(OsEntropy) as Arc<dyn Entropy>));
+        let engines = hyperion_vault_server::engines();
         for engine in &engines {
             let declared = (engine.kind(), engine.description().1, engine.routes());
             assert!(ENGINES.contains(&declared), "add {} to commands/src/admin/engines.rs", engine.kind());

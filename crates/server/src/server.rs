@@ -202,7 +202,7 @@ impl Server {
     /// Fails if a component cannot start. Nothing is left running.
     pub fn start(settings: Settings, on_fault: OnFault) -> BoxFuture<'static, Result<Server, StartError>> {
         let entropy: Arc<dyn Entropy> = Arc::new(hyperion_vault_platform::OsEntropy);
-        let engines = engines::configured(&entropy, Some(&settings));
+        let engines = engines::configured(Some(&settings));
         Server::start_with_engines(settings, engines, on_fault)
     }
 
@@ -336,8 +336,8 @@ impl Components {
         engines: Vec<Arc<dyn Engine>>,
         on_fault: OnFault,
     ) -> Result<Components, StartError> {
-        let target = DatabaseServers::new(Arc::clone(&entropy))
-            .with_target_ca_file(settings.workers.target_ca_file.as_deref())?;
+        let target =
+            DatabaseServers::default().with_target_ca_file(settings.workers.target_ca_file.as_deref())?;
         let backup_stores = backups::stores(&settings.backup)?;
         let audit_stores = crate::adapters::audit_archive::stores(settings)?;
         let disk =

@@ -43,7 +43,6 @@ mod primary;
 mod privileges;
 mod release;
 mod revoke;
-mod scram;
 mod session;
 mod terminate;
 mod tls;

@@ -43,7 +43,7 @@ pub(crate) struct Fixture {
 impl Fixture {
     pub(crate) fn new() -> Fixture {
         let entropy = Arc::new(TestEntropy);
-        let real = DatabaseServers::new(entropy.clone());
+        let real = DatabaseServers::default();
         let servers = Arc::new(FaultyServers {
             real,
             fault: Mutex::new(None),

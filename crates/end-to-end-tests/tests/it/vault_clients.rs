@@ -2,12 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::process::Command;
-use std::sync::Arc;
 
-use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_engine::Verb;
 use hyperion_vault_fixtures::{executable, postgres_server, tools};
-use hyperion_vault_platform::OsEntropy;
 use hyperion_vault_server::{auth_methods, engines};
 
 use crate::test_env;
@@ -108,7 +105,7 @@ fn compare_blanks(reference: &str, operations: &str) {
 /// Returns the kind of each field that a request body can have, by operation.
 fn declared_fields() -> BTreeMap<String, BTreeMap<&'static str, &'static str>> {
     let mut routes = Vec::new();
-    for engine in engines(&(Arc::new(OsEntropy) as Arc<dyn Entropy>)) {
+    for engine in engines() {
         routes
             .extend(engine.routes().iter().map(|route| (route.action.to_owned(), route.verb, route.fields)));
     }

@@ -32,12 +32,12 @@ use crate::config::Settings;
 
 /// Returns the engines other than KV.
 #[must_use]
-pub fn registered(entropy: &Arc<dyn Entropy>) -> Vec<Arc<dyn Engine>> {
-    configured(entropy, None)
+pub fn registered() -> Vec<Arc<dyn Engine>> {
+    configured(None)
 }
 
 /// Like [`registered`], for a node with these settings.
-pub(super) fn configured(entropy: &Arc<dyn Entropy>, settings: Option<&Settings>) -> Vec<Arc<dyn Engine>> {
+pub(super) fn configured(settings: Option<&Settings>) -> Vec<Arc<dyn Engine>> {
     let uses_s3 = settings.is_some_and(|settings| settings.backup.uses(Provider::S3));
     let tls = settings.and_then(|settings| settings.tls.as_ref());
     let requires_tls_1_3 = tls.is_some_and(|tls| tls.min_version == TlsVersion::Tls13);
@@ -46,7 +46,7 @@ pub(super) fn configured(entropy: &Arc<dyn Entropy>, settings: Option<&Settings>
         Arc::new(Totp),
         Arc::new(Pki::new().with_challenges(Arc::new(Challenges))),
         Arc::new(Ssh),
-        Arc::new(Database::new(Arc::new(DatabaseServers::new(Arc::clone(entropy))))),
+        Arc::new(Database::new(Arc::new(DatabaseServers::default()))),
         Arc::new(Aws::new(Arc::new(HttpsAwsApi::new(Counter::default(), uses_s3)))),
         Arc::new(IdentityTokens { requires_tls_1_3 }),
     ]

@@ -1,19 +1,17 @@
 //! Checks what the registered engines and auth methods declare about their fields.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::{FEATURE_LEVEL, FIRST_FEATURE_LEVEL};
 use hyperion_vault_engine::{Engine, Field, Route};
-use hyperion_vault_platform::OsEntropy;
 use hyperion_vault_server::{auth_methods, engines};
 
-/// Each line has an operation and its fields. `NAME@LEVEL` marks those that declare a level.
+/// Each line has an operation and its fields.
 const RELEASED: &str = include_str!("../vectors/released_fields.txt");
 
 fn registered() -> Vec<Arc<dyn Engine>> {
-    engines(&(Arc::new(OsEntropy) as Arc<dyn Entropy>))
+    engines()
 }
 
 fn engine_routes() -> Vec<&'static Route> {
@@ -36,31 +34,20 @@ fn declared() -> Vec<(String, &'static Field)> {
 }
 
 #[test]
-fn a_new_field_has_the_newest_level_and_a_released_one_keeps_its_own() {
-    let mut released = BTreeMap::new();
+fn a_new_field_has_the_newest_level_and_a_released_one_has_none() {
+    let mut released = BTreeSet::new();
     for (operation, fields) in RELEASED.lines().map(|line| line.split_once(": ").unwrap()) {
-        for field in fields.split(' ') {
-            let marked = field.split_once('@').map(|(name, level)| (name, level.parse().unwrap()));
-            let (name, level) = marked.unwrap_or((field, FIRST_FEATURE_LEVEL));
-            released.insert(format!("{operation}: {name}"), level);
-        }
+        released.extend(fields.split(' ').map(|name| format!("{operation}: {name}")));
     }
     let mut removed = released.clone();
     let mut wrong = BTreeSet::new();
-    // An engine cannot be mounted below its own level, which therefore covers its fields.
-    let is_in_new_engine = |operation: &str| {
-        let new = registered().into_iter().filter(|engine| engine.feature_level() == FEATURE_LEVEL);
-        new.flat_map(|engine| engine.routes()).any(|route| route.action == operation)
-    };
     for (operation, field) in declared() {
         let name = format!("{operation}: {}", field.name);
         removed.remove(&name);
         // A reset must end logins during an upgrade too. It stores no field that an older member could ignore.
         let is_stored = field.name != "end_logins";
-        if !released.contains_key(&name) && (!is_stored || is_in_new_engine(&operation)) {
-            continue;
-        }
-        if field.since != released.get(&name).copied().unwrap_or(FEATURE_LEVEL) {
+        let is_new = is_stored && !released.contains(&name);
+        if field.since != if is_new { FEATURE_LEVEL } else { FIRST_FEATURE_LEVEL } {
             wrong.insert(format!("{name}@{}", field.since));
         }
     }

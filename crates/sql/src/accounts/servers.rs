@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::target::{DatabaseHost, DatabaseIdentifier};
 use hyperion_vault_core::time::Timestamp;
@@ -91,20 +90,15 @@ impl Turn<'_> {
 type Work<'a, T> = BoxFuture<'a, Result<T, DatabaseError>>;
 
 /// Manages accounts in PostgreSQL, MySQL and MariaDB. Each instance has its own connection limits.
+#[derive(Default)]
 pub struct DatabaseServers {
     target_authorities: Option<Certificates>,
-    entropy: Arc<dyn Entropy>,
     queues: Mutex<HashMap<QueueKey, Weak<Semaphore>>>,
 }
 
 type QueueKey = (Vec<DatabaseHost>, Queue);
 
 impl DatabaseServers {
-    #[must_use]
-    pub fn new(entropy: Arc<dyn Entropy>) -> DatabaseServers {
-        DatabaseServers { target_authorities: None, entropy, queues: Mutex::default() }
-    }
-
     /// Reads the CA certificates of rotation targets whose `sslmode` is `verify-ca` or `verify-full`.
     pub fn with_target_ca_file(self, path: Option<&Path>) -> Result<DatabaseServers, CaFileError> {
         Ok(DatabaseServers { target_authorities: path.map(authorities::read).transpose()?, ..self })
@@ -152,7 +146,7 @@ impl DatabaseServers {
         let turn = self.turn(connection, Queue::Requests).await.map_err(DatabaseError::rolled_back)?;
         let call = Call { endpoint: turn.endpoint(), statements, username };
         turn.run(
-            postgres::accounts::change(call, change, &*self.entropy).boxed(),
+            postgres::accounts::change(call, change).boxed(),
             mysql::accounts::change(call, change).boxed(),
         )
         .await

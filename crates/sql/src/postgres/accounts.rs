@@ -1,14 +1,14 @@
 //! Creates and changes PostgreSQL roles. Each change is one transaction.
 
 use futures::future::join_all;
-use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::target::{DatabaseIdentifier, Target, TargetKind};
+use postgres_protocol::password::scram_sha_256;
+use zeroize::Zeroizing;
 
 use super::change::{self, quoted};
 use super::login_watch::PasswordExchange;
 use super::primary::{self, Sessions};
 use super::privileges::{MANAGE_ROLE, act_as_manager};
-use super::scram::{SALT_BYTES, verifier};
 use super::session::{Account, Session};
 use super::transaction::{Step, transact};
 use crate::accounts::{Call, Change, Dialect, Endpoint, OpenSession, Values, expiration};
@@ -41,13 +41,9 @@ pub(crate) async fn verify_password(
     Ok(primary::verification(connection.hosts(), results).await?)
 }
 
-pub(crate) async fn change(
-    call: Call<'_>,
-    change: Change<'_>,
-    entropy: &dyn Entropy,
-) -> Result<Vec<String>, DatabaseError> {
+pub(crate) async fn change(call: Call<'_>, change: Change<'_>) -> Result<Vec<String>, DatabaseError> {
     let mut session = connect(call.endpoint).await.map_err(DatabaseError::rolled_back)?;
-    let changed = apply(&mut session, call, change, entropy).await;
+    let changed = apply(&mut session, call, change).await;
     let changed =
         changed.map_err(|error| if session.may_have_committed { error } else { error.rolled_back() });
     session.close().await;
@@ -58,7 +54,6 @@ async fn apply(
     session: &mut Session,
     call: Call<'_>,
     change: Change<'_>,
-    entropy: &dyn Entropy,
 ) -> Result<Vec<String>, DatabaseError> {
     let (password, expires_at) = match change {
         Change::Create { password, expires_at } => (Some(password), Some(expires_at)),
@@ -73,7 +68,7 @@ async fn apply(
         }
         Change::Extend { expires_at } => (None, Some(expires_at)),
         Change::SetPassword { password } if call.statements.is_empty() => {
-            return set_password(session, call, password, entropy).await.map(|()| Vec::new());
+            return set_password(session, call, password).await.map(|()| Vec::new());
         }
         Change::SetPassword { password } => {
             change::check_role(session, call.username, call.endpoint.deadline).await?;
@@ -81,7 +76,7 @@ async fn apply(
         }
     };
     let hash = match password {
-        Some(password) if call.statements.mentions_password() => hash(call, password, entropy).await,
+        Some(password) if call.statements.mentions_password() => hash(call, password).await,
         _ => None,
     };
     let values = Values { name: call.username, password, password_hash: hash.as_deref(), expires_at };
@@ -89,12 +84,7 @@ async fn apply(
     Ok(transact(session, call, Step::Custom(&statements)).await?.warnings)
 }
 
-async fn set_password(
-    session: &mut Session,
-    call: Call<'_>,
-    password: &str,
-    entropy: &dyn Entropy,
-) -> Result<(), DatabaseError> {
+async fn set_password(session: &mut Session, call: Call<'_>, password: &str) -> Result<(), DatabaseError> {
     let until = change::check_role(session, call.username, call.endpoint.deadline).await?;
     if call.endpoint.connection.target.kind == TargetKind::PgReplica {
         return Ok(change::rotate_credential(session, call.username, password, until).await?);
@@ -103,21 +93,22 @@ async fn set_password(
     if call.endpoint.connection.logs_in_as(call.username) {
         session.execute("SET LOCAL ROLE NONE").await?;
     }
-    let changed = match hash(call, password, entropy).await {
+    let changed = match hash(call, password).await {
         Some(verifier) => change::set_verifier(session, call.username, &verifier, until).await,
         None => change::set_plaintext(session, call.username, password, until).await,
     };
     changed.map_err(|error| DatabaseError::from(error).needing(MANAGE_ROLE))
 }
 
-/// Returns `None` if the server is to receive the password itself.
-async fn hash(call: Call<'_>, password: &str, entropy: &dyn Entropy) -> Option<String> {
+/// Returns a SCRAM verifier, which needs no escaping in SQL, or `None` if the server is to receive the password itself.
+async fn hash(call: Call<'_>, password: &str) -> Option<String> {
     if call.endpoint.connection.postgres.sends_plaintext {
         return None;
     }
-    let mut salt = [0; SALT_BYTES];
-    entropy.fill(&mut salt);
-    Some(verifier(password.as_bytes(), &salt).await)
+    let owned = Zeroizing::new(password.to_owned());
+    // PBKDF2 takes milliseconds, which would delay other requests. The task fails only if the runtime is shutting down.
+    let computed = tokio::task::spawn_blocking(move || scram_sha_256(owned.as_bytes())).await;
+    Some(computed.unwrap_or_else(|_| scram_sha_256(password.as_bytes())))
 }
 
 /// Logs in to the primary with the connection's account. The session has an open transaction.

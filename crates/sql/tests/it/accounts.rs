@@ -1,9 +1,6 @@
 //! Shared setup for the tests of the database secrets engine's port.
 
-use std::sync::Arc;
-
 use hyperion_vault_core::time::Timestamp;
-use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_sql::DatabaseError;
 use hyperion_vault_sql::accounts::{
     Accounts, Connection, ConnectionText, DatabaseServers, Dialect, Statements,
@@ -33,7 +30,7 @@ impl Admin {
     pub(crate) fn with(dialect: Dialect, text: ConnectionText<'_>) -> Admin {
         let text = ConnectionText { username: "vault", password: ADMIN_PASSWORD, ..text };
         let connection = Connection::parse(dialect, &text).unwrap();
-        Admin { servers: DatabaseServers::new(Arc::new(TestEntropy)), connection }
+        Admin { servers: DatabaseServers::default(), connection }
     }
 
     pub(crate) fn statements(&self, sql: &str) -> Statements {

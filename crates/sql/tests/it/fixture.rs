@@ -1,11 +1,9 @@
 //! Shared setup for the PostgreSQL tests.
 
 use std::path::Path;
-use std::sync::Arc;
 
 use hyperion_vault_core::target::{DatabaseIdentifier, Target, TargetText};
 use hyperion_vault_crypto::Plaintext;
-use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_fixtures::postgres_server::{Server, quoted};
 use hyperion_vault_sql::accounts::{Connection, DatabaseServers, Passwords, Statements};
 use hyperion_vault_sql::{DatabaseError, Login, Verification};
@@ -96,7 +94,7 @@ impl TestTarget {
 }
 
 pub(crate) fn client(ca_file: Option<&Path>) -> DatabaseServers {
-    DatabaseServers::new(Arc::new(TestEntropy)).with_target_ca_file(ca_file).unwrap()
+    DatabaseServers::default().with_target_ca_file(ca_file).unwrap()
 }
 
 pub(crate) fn identifier(name: &str) -> DatabaseIdentifier {

@@ -1,10 +1,8 @@
 //! Server verification for each `sslmode`.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use hyperion_vault_core::rotation::RotationFault;
-use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_fixtures::mariadb_server;
 use hyperion_vault_fixtures::postgres_server::{Identity, Server};
 use hyperion_vault_sql::CaFileError;
@@ -213,7 +211,7 @@ async fn prefer_falls_back_after_failed_handshake() {
 fn reports_invalid_ca_file() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("authorities.pem");
-    let refused = || DatabaseServers::new(Arc::new(TestEntropy)).with_target_ca_file(Some(&path));
+    let refused = || DatabaseServers::default().with_target_ca_file(Some(&path));
     assert!(matches!(refused(), Err(CaFileError::Unreadable { .. })));
     for (text, expected) in
         [("", "contains no certificate"), ("-----BEGIN CERTIFICATE-----\nAAAA\n", "is not PEM")]

@@ -12,10 +12,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hyperion_vault_core::mount::FixedMount;
-use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_engine::Engine;
 use hyperion_vault_fixtures::iam::{IamServer, ROOT_SECRET};
-use hyperion_vault_platform::OsEntropy;
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
@@ -53,7 +51,7 @@ enum Observation {
 }
 
 pub(crate) fn registered() -> Vec<Arc<dyn Engine>> {
-    hyperion_vault_server::engines(&(Arc::new(OsEntropy) as Arc<dyn Entropy>))
+    hyperion_vault_server::engines()
 }
 
 /// Mounts each registered engine at `KIND{suffix}` and fills it. A fixed mount has no twin with a suffix.
