@@ -39,7 +39,6 @@ mod fault;
 mod identity;
 mod limits;
 mod log_store;
-mod log_throttle;
 mod membership;
 mod message;
 mod network;

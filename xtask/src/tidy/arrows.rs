@@ -69,7 +69,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("sql", &["crypto", "dns", "trust"]),
     ("http", &["telemetry"]),
     ("telemetry", &["outbound"]),
-    ("raft", &["cluster", "core", "dns", "platform"]),
+    ("raft", &["cluster", "core", "dns", "platform", "telemetry"]),
     ("cluster", &[]),
     ("kms", &["crypto", "aws", "cloud"]),
     ("cloud", &["calendar", "outbound"]),

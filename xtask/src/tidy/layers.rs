@@ -14,7 +14,7 @@ const CRATES: &[Layers] = &[
     Layers {
         src: "crates/raft/src/",
         layers: &[
-            &["executor", "fault", "identity", "limits", "log_throttle", "network", "stats", "tls"],
+            &["executor", "fault", "identity", "limits", "network", "stats", "tls"],
             &["config", "types"],
             &["encoding", "quorum"],
             &["disk", "message"],

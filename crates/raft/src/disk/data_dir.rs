@@ -320,6 +320,8 @@ fn create_empty(path: &Path) -> io::Result<()> {
 }
 
 /// Creates an empty database atomically, because redb treats a partially created file as corrupt.
+///
+/// The unfinished file has a fixed name, so that the start after a crash reuses it.
 fn create_database(path: &Path) -> io::Result<()> {
     let unfinished = path.with_extension(UNFINISHED_SUFFIX);
     let file = private_file().create(true).truncate(true).open(&unfinished)?;

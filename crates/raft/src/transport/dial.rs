@@ -9,6 +9,8 @@ use futures::future::{BoxFuture, FutureExt, Shared};
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyperion_vault_core::host_port::HostPort;
+use hyperion_vault_telemetry::throttle::LogThrottle;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -18,9 +20,8 @@ use tonic::body::Body;
 
 use super::limits::{
     BULK_PING_TIMEOUT, CONNECT_TIMEOUT, CONNECTION_WINDOW_BYTES, HANDSHAKE_TIMEOUT, HEADER_BYTES_MAX,
-    PING_INTERVAL, PING_TIMEOUT, REDIAL_PAUSE, REFUSALS_LOG_INTERVAL, STREAM_WINDOW_BYTES,
+    PING_INTERVAL, PING_TIMEOUT, REDIAL_PAUSE, STREAM_WINDOW_BYTES,
 };
-use crate::log_throttle::LogThrottle;
 use crate::network::TrafficClass;
 use crate::tls::{NodeTls, TransportSecurity};
 
@@ -66,8 +67,7 @@ impl DialError {
 
 impl Dialler {
     pub(super) fn new(peer: u64, address: String, security: TransportSecurity) -> Dialler {
-        let mismatches = Arc::new(LogThrottle::new(REFUSALS_LOG_INTERVAL));
-        Dialler { peer, address, security, attempts: Mutex::default(), mismatches }
+        Dialler { peer, address, security, attempts: Mutex::default(), mismatches: Arc::default() }
     }
 
     pub(super) fn peer(&self) -> u64 {
@@ -130,7 +130,7 @@ async fn dial(
             let stream = with_timeout(HANDSHAKE_TIMEOUT, connected).await.map_err(|error| {
                 let Some(reason) = tls.explain_mismatch(&error) else { return error };
                 // Nobody dials a node that is not a member yet, so its listener would log nothing.
-                if mismatches.next().is_some() {
+                if mismatches.allows(&reason.to_string()) {
                     tracing::warn!(peer, address, %reason, "cannot connect to a peer");
                 }
                 reason
@@ -141,9 +141,9 @@ async fn dial(
 }
 
 async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
-    let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
-    let (host, port) = parts.ok_or_else(|| io::Error::other("the address must have the form host:port"))?;
-    Ok(hyperion_vault_dns::resolve(host.trim_matches(['[', ']']), port, LOOKUP_PATIENCE).await?)
+    let HostPort { host, port } =
+        address.parse().map_err(|error| io::Error::other(format!("the address {error}")))?;
+    Ok(hyperion_vault_dns::resolve(&host, port, LOOKUP_PATIENCE).await?)
 }
 
 async fn with_timeout<T>(limit: Duration, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {

@@ -50,8 +50,6 @@ pub(super) const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) const SNAPSHOT_STALL_MAX: Duration = Duration::from_secs(10);
 /// Server-side timeout for unary calls. Must exceed the timeout for membership changes.
 pub(super) const UNARY_TIMEOUT: Duration = Duration::from_secs(60);
-/// Minimum interval between warnings about refused connections and calls.
-pub(super) const REFUSALS_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Timeout for establishing a TCP connection.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);

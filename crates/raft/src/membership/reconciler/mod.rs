@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_cluster::Impairment;
+use hyperion_vault_telemetry::throttle::LogThrottle;
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::Precondition;
@@ -21,7 +22,6 @@ use super::change::{COMMIT_TIMEOUT, MembershipChanger};
 use super::eligibility::update_eligibility;
 use crate::consensus::Consensus;
 use crate::limits::MESSAGE_ENTRIES_MAX;
-use crate::log_throttle::LogThrottle;
 use crate::peers::{PeerTable, REACHABLE_WITHIN};
 use crate::proposal::Proposer;
 use crate::quorum::has_quorum;
@@ -29,8 +29,6 @@ use crate::types::StoredMembership;
 use plan::{ClusterView, Step, next_step};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// Minimum interval between warnings about failed steps.
-const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Time between attempts to hand over. A failed attempt interrupts writes.
 const TRANSFER_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -41,7 +39,7 @@ pub(crate) async fn run(
     proposer: Arc<Proposer>,
     changer: Arc<MembershipChanger>,
 ) {
-    let failures = LogThrottle::new(FAILURE_LOG_INTERVAL);
+    let failures = LogThrottle::default();
     let mut reconciler = Reconciler {
         consensus,
         peers,
@@ -91,7 +89,7 @@ impl Reconciler {
         let done = timeout(COMMIT_TIMEOUT, self.perform(&step, &membership)).await;
         match done.unwrap_or_else(|_| Err("not committed in time".to_owned())) {
             Ok(()) => tracing::info!(?step, "reconciled the membership"),
-            Err(reason) if self.failures.next().is_some() => {
+            Err(reason) if self.failures.allows(&reason) => {
                 tracing::warn!(?step, reason, "failed to reconcile the membership; retrying");
             }
             Err(_) => {}
