@@ -4,7 +4,7 @@
 //! parts. The last file is `SHA256SUMS.sealed`, without which Vault's Go client reports an incomplete download. It holds
 //! the checksum of the joined parts. The backup's own MAC authenticates them.
 //!
-//! The reader accepts only the tar headers that the writer produces.
+//! The reader accepts only these files, in this order.
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 
@@ -12,17 +12,16 @@ use flate2::Compression;
 use flate2::bufread::GzDecoder;
 use flate2::write::GzEncoder;
 use sha2::{Digest, Sha256};
+use tar::{Builder, EntryType, Header};
 
 const BLOCK_BYTES: usize = 512;
 const PART_BYTES_MAX: usize = 256 * 1024;
-/// The position of the octal file size in a tar header.
-const SIZE_DIGITS: std::ops::Range<usize> = 124..135;
 const END_OF_ARCHIVE: [u8; 2 * BLOCK_BYTES] = [0; 2 * BLOCK_BYTES];
 const GZIP_FIRST_BYTE: u8 = 0x1f;
 const BACKUP_NAME: &str = "backup.jsonl";
 const CHECKSUM_NAME: &str = "SHA256SUMS.sealed";
 /// The first file in a snapshot of Vault or OpenBao.
-const VAULT_FIRST_NAME: &[u8] = b"meta.json\0";
+const VAULT_FIRST_NAME: &[u8] = b"meta.json";
 
 /// Why a compressed file is not a usable snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -49,8 +48,8 @@ impl From<ArchiveError> for io::Error {
 /// Packs the bytes written to it. Without [`ArchiveWriter::finish`], the output is not a valid gzip file.
 pub struct ArchiveWriter<W> {
     out: W,
-    /// Doesn't own `out`, because an encoder completes its stream when it is dropped.
-    gzip: GzEncoder<Vec<u8>>,
+    /// Doesn't own `out`, because it completes the archive when it is dropped.
+    tar: Builder<GzEncoder<Vec<u8>>>,
     part: Vec<u8>,
     parts: u64,
     digest: Sha256,
@@ -58,8 +57,8 @@ pub struct ArchiveWriter<W> {
 
 impl<W: Write> ArchiveWriter<W> {
     pub fn new(out: W) -> ArchiveWriter<W> {
-        let gzip = GzEncoder::new(Vec::new(), Compression::fast());
-        ArchiveWriter { out, gzip, part: Vec::new(), parts: 0, digest: Sha256::new() }
+        let tar = Builder::new(GzEncoder::new(Vec::new(), Compression::fast()));
+        ArchiveWriter { out, tar, part: Vec::new(), parts: 0, digest: Sha256::new() }
     }
 
     /// Marks the archive as complete.
@@ -67,8 +66,7 @@ impl<W: Write> ArchiveWriter<W> {
         self.write_part()?;
         let checksum = checksum_line(&self.digest);
         self.write_file(CHECKSUM_NAME, checksum.as_bytes())?;
-        self.gzip.write_all(&END_OF_ARCHIVE)?;
-        self.out.write_all(&self.gzip.finish()?)?;
+        self.out.write_all(&self.tar.into_inner()?.finish()?)?;
         self.out.flush()?;
         Ok(self.out)
     }
@@ -82,10 +80,8 @@ impl<W: Write> ArchiveWriter<W> {
     }
 
     fn write_file(&mut self, name: &str, content: &[u8]) -> io::Result<()> {
-        self.gzip.write_all(&header(name, content.len()))?;
-        self.gzip.write_all(content)?;
-        self.gzip.write_all(&padding(content.len()))?;
-        self.out.write_all(&std::mem::take(self.gzip.get_mut()))
+        self.tar.append(&header(name, content.len())?, content)?;
+        self.out.write_all(&std::mem::take(self.tar.get_mut().get_mut()))
     }
 }
 
@@ -127,17 +123,19 @@ impl<R: BufRead> ArchiveReader<R> {
 
     fn read_file(&mut self) -> io::Result<()> {
         let found = self.read_bytes(BLOCK_BYTES)?;
-        if self.parts == 0 && !found.starts_with(BACKUP_NAME.as_bytes()) {
-            let is_from_vault = found.starts_with(VAULT_FIRST_NAME);
+        let found = Header::from_byte_slice(&found);
+        let name = found.path_bytes();
+        if self.parts == 0 && !name.starts_with(BACKUP_NAME.as_bytes()) {
+            let is_from_vault = name == VAULT_FIRST_NAME;
             return Err(if is_from_vault { ArchiveError::FromVault } else { ArchiveError::Foreign }.into());
         }
-        let size = file_size(&found).ok_or(ArchiveError::Damaged)?;
+        let size = file_size(found).ok_or(ArchiveError::Damaged)?;
         let content = self.read_bytes(size)?;
-        self.skip_expected(&padding(size))?;
-        if found == header(CHECKSUM_NAME, size) {
+        self.skip_expected(&vec![0; size.next_multiple_of(BLOCK_BYTES) - size])?;
+        if name == CHECKSUM_NAME.as_bytes() {
             return self.read_end(&content);
         }
-        require(found == header(&part_name(self.parts), size))?;
+        require(name == part_name(self.parts).as_bytes())?;
         self.digest.update(&content);
         self.part = io::Cursor::new(content);
         self.parts += 1;
@@ -212,25 +210,24 @@ fn checksum_line(digest: &Sha256) -> String {
     format!("{}  {BACKUP_NAME}\n", hex::encode(digest.clone().finalize()))
 }
 
-fn padding(size: usize) -> Vec<u8> {
-    vec![0; size.next_multiple_of(BLOCK_BYTES) - size]
+fn header(name: &str, size: usize) -> io::Result<Header> {
+    let mut header = Header::new_ustar();
+    header.set_path(name)?;
+    header.set_entry_type(EntryType::Regular);
+    header.set_mode(0o600);
+    header.set_uid(0);
+    header.set_gid(0);
+    header.set_size(size as u64);
+    header.set_cksum();
+    Ok(header)
 }
 
-/// The POSIX ustar header of a regular file with mode 0600. Its owner, group and modification time are zero.
-fn header(name: &str, size: usize) -> Vec<u8> {
-    let with_checksum = |checksum: &str| {
-        let numbers = format!("{:07o}\0{:07o}\0{:07o}\0{size:011o}\0{:011o}\0", 0o600, 0, 0, 0);
-        let mut block = format!("{name:\0<100}{numbers}{checksum:8}0{:\0<100}ustar\x0000", "").into_bytes();
-        block.resize(BLOCK_BYTES, 0);
-        block
-    };
-    let sum: u32 = with_checksum("").into_iter().map(u32::from).sum();
-    with_checksum(&format!("{sum:06o}\0"))
-}
-
-fn file_size(header: &[u8]) -> Option<usize> {
-    let digits = str::from_utf8(header.get(SIZE_DIGITS)?).ok()?;
-    usize::from_str_radix(digits, 8).ok().filter(|size| *size <= PART_BYTES_MAX)
+/// Returns `None` if the header is damaged, or its file is larger than any that the writer produces.
+fn file_size(header: &Header) -> Option<usize> {
+    let mut recomputed = header.clone();
+    recomputed.set_cksum();
+    let is_intact = header.cksum().ok()? == recomputed.cksum().ok()?;
+    usize::try_from(header.entry_size().ok()?).ok().filter(|size| is_intact && *size <= PART_BYTES_MAX)
 }
 
 #[cfg(test)]
@@ -293,8 +290,14 @@ mod tests {
 
     #[test]
     fn rejects_other_archives_and_oversized_parts() {
-        assert_eq!(unpack(&gzip(&header("meta.json", 1))), Err(ArchiveError::FromVault));
-        assert_eq!(unpack(&gzip(&header("notes.txt", 1))), Err(ArchiveError::Foreign));
-        assert_eq!(unpack(&gzip(&header(&part_name(0), PART_BYTES_MAX + 1))), Err(ArchiveError::Damaged));
+        assert_eq!(unpack(&gzip(header("meta.json", 1).unwrap().as_bytes())), Err(ArchiveError::FromVault));
+        assert_eq!(unpack(&gzip(header("notes.txt", 1).unwrap().as_bytes())), Err(ArchiveError::Foreign));
+        let oversized = header(&part_name(0), PART_BYTES_MAX + 1).unwrap();
+        assert_eq!(unpack(&gzip(oversized.as_bytes())), Err(ArchiveError::Damaged));
+    }
+
+    #[test]
+    fn reads_archive_of_release_0_8() {
+        assert_eq!(unpack(include_bytes!("../tests/vectors/archive.tar.gz")).unwrap(), b"backup");
     }
 }

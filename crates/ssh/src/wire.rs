@@ -1,5 +1,7 @@
 //! Writes the data types of RFC 4251, section 5. Not for secrets: growing the buffer leaves copies.
 
+use ssh_key::encoding::{Encode, MpintRef};
+
 #[derive(Default)]
 pub(crate) struct Wire(Vec<u8>);
 
@@ -10,24 +12,27 @@ impl Wire {
     }
 
     pub(crate) fn u32(self, number: u32) -> Wire {
-        self.raw(number.to_be_bytes())
+        self.encoded(&number)
     }
 
     pub(crate) fn u64(self, number: u64) -> Wire {
-        self.raw(number.to_be_bytes())
+        self.encoded(&number)
     }
 
     pub(crate) fn string(self, bytes: impl AsRef<[u8]>) -> Wire {
-        self.u32(u32::try_from(bytes.as_ref().len()).unwrap_or(u32::MAX)).raw(bytes)
+        self.encoded(&bytes.as_ref())
     }
 
     /// Takes an unsigned big-endian number.
-    pub(crate) fn mpint(self, mut number: &[u8]) -> Wire {
-        while let [0, rest @ ..] = number {
-            number = rest;
-        }
-        let sign: &[u8] = if matches!(number, [0x80..=0xff, ..]) { &[0] } else { &[] };
-        self.string([sign, number].concat())
+    #[expect(clippy::expect_used, reason = "the numbers of keys and signatures are far below the size limit")]
+    pub(crate) fn mpint(self, number: &[u8]) -> Wire {
+        self.encoded(&MpintRef::from_bytes(number).expect("the number is small enough"))
+    }
+
+    #[expect(clippy::expect_used, reason = "writing to a vector fails only for a string of 4 GiB")]
+    fn encoded(mut self, value: &impl Encode) -> Wire {
+        value.encode(&mut self.0).expect("the value is small enough");
+        self
     }
 
     pub(crate) fn into_bytes(self) -> Vec<u8> {

@@ -1,19 +1,15 @@
 //! Draws a QR code as a black-and-white PNG image.
 
-use std::io::{self, Write};
-
-use flate2::write::ZlibEncoder;
-use flate2::{Compression, Crc};
 use hyperion_vault_engine::EngineError;
+use png::{BitDepth, Encoder, EncodingError};
 use qrcode::{Color, QrCode};
 use zeroize::Zeroizing;
 
 const PIXELS_MAX: u16 = 2_048;
 /// The white border that scanners need, in modules on each side.
 const QUIET_ZONE: usize = 4;
-const SIGNATURE: &[u8] = b"\x89PNG\r\n\x1a\n";
-/// One bit per pixel, grayscale, and the standard compression and filters without interlacing.
-const PIXEL_FORMAT: &[u8] = &[1, 0, 0, 0, 0];
+/// Room for the chunks around the pixels, so that the buffer does not grow and leave a copy.
+const OVERHEAD_BYTES: usize = 512;
 
 fn qr_code(text: &str) -> Result<QrCode, EngineError> {
     QrCode::new(text)
@@ -49,10 +45,8 @@ pub fn draw(text: &str, pixels: i64) -> Result<Zeroizing<Vec<u8>>, EngineError> 
     let colors = code.into_colors();
     let is_dark =
         |x, y| module(x).zip(module(y)).is_some_and(|(x, y)| colors.get(y * width + x) == Some(&Color::Dark));
-    let mut rows = Zeroizing::new(Vec::with_capacity(size * (size.div_ceil(8) + 1)));
+    let mut rows = Zeroizing::new(Vec::with_capacity(size * size.div_ceil(8)));
     for y in 0..size {
-        // Each row starts with its filter type.
-        rows.push(0);
         let byte =
             |left: usize| (left..left + 8).fold(0_u8, |byte, x| (byte << 1) | u8::from(!is_dark(x, y)));
         rows.extend((0..size).step_by(8).map(byte));
@@ -60,24 +54,13 @@ pub fn draw(text: &str, pixels: i64) -> Result<Zeroizing<Vec<u8>>, EngineError> 
     encode(pixels.into(), &rows).map_err(|error| EngineError::Internal(error.to_string()))
 }
 
-fn encode(pixels: u32, rows: &[u8]) -> io::Result<Zeroizing<Vec<u8>>> {
-    let mut encoder = ZlibEncoder::new(Vec::with_capacity(rows.len()), Compression::default());
-    encoder.write_all(rows)?;
-    let compressed = Zeroizing::new(encoder.finish()?);
-    let side = pixels.to_be_bytes();
-    let header = [side.as_slice(), side.as_slice(), PIXEL_FORMAT].concat();
-    let mut image = Zeroizing::new(Vec::with_capacity(compressed.len() + 64));
-    image.extend_from_slice(SIGNATURE);
-    for (kind, data) in
-        [(b"IHDR", header.as_slice()), (b"IDAT", compressed.as_slice()), (b"IEND", [].as_slice())]
-    {
-        let mut crc = Crc::new();
-        crc.update(kind);
-        crc.update(data);
-        image.extend(u32::try_from(data.len()).map_err(io::Error::other)?.to_be_bytes());
-        image.extend_from_slice(kind);
-        image.extend_from_slice(data);
-        image.extend(crc.sum().to_be_bytes());
-    }
+/// `rows` has one bit for each pixel.
+fn encode(pixels: u32, rows: &[u8]) -> Result<Zeroizing<Vec<u8>>, EncodingError> {
+    let mut image = Zeroizing::new(Vec::with_capacity(rows.len() + OVERHEAD_BYTES));
+    let mut encoder = Encoder::new(&mut *image, pixels, pixels);
+    encoder.set_depth(BitDepth::One);
+    let mut writer = encoder.write_header()?;
+    writer.write_image_data(rows)?;
+    writer.finish()?;
     Ok(image)
 }

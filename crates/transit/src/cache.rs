@@ -1,17 +1,18 @@
 //! A cache of parsed private keys. Parsing validates a key, which can cost more than using it.
 
-use std::collections::VecDeque;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use hyperion_vault_engine::Revision;
+use lru::LruCache;
 use parking_lot::Mutex;
 
 use crate::algorithm::PrivateKey;
 
-const KEYS_MAX: usize = 256;
+const KEYS_MAX: NonZeroUsize = NonZeroUsize::new(256).unwrap();
 
 /// Identifies one write of a version's row, so an entry is never stale.
-#[derive(PartialEq, Eq)]
+#[derive(PartialEq, Eq, Hash)]
 pub(crate) struct CacheKey {
     pub(crate) revision: Revision,
     pub(crate) mount: [u8; 16],
@@ -19,36 +20,34 @@ pub(crate) struct CacheKey {
 }
 
 struct Entry {
-    key: CacheKey,
     private: Arc<PrivateKey>,
     /// Whether the key was used since the last [`KeyCache::evict_idle`].
     was_used: bool,
 }
 
-/// Ordered from the most to the least recently used.
-#[derive(Default)]
-pub(crate) struct KeyCache(Mutex<VecDeque<Entry>>);
+pub(crate) struct KeyCache(Mutex<LruCache<CacheKey, Entry>>);
+
+impl Default for KeyCache {
+    fn default() -> KeyCache {
+        KeyCache(Mutex::new(LruCache::new(KEYS_MAX)))
+    }
+}
 
 impl KeyCache {
     pub(crate) fn get(&self, key: &CacheKey) -> Option<Arc<PrivateKey>> {
         let mut entries = self.0.lock();
-        let position = entries.iter().position(|entry| entry.key == *key)?;
-        let entry = entries.remove(position)?;
-        let private = Arc::clone(&entry.private);
-        entries.push_front(Entry { was_used: true, ..entry });
-        Some(private)
+        let entry = entries.get_mut(key)?;
+        entry.was_used = true;
+        Some(Arc::clone(&entry.private))
     }
 
     pub(crate) fn insert(&self, key: CacheKey, private: Arc<PrivateKey>) {
-        let mut entries = self.0.lock();
-        entries.retain(|entry| entry.key != key);
-        entries.truncate(KEYS_MAX - 1);
-        entries.push_front(Entry { key, private, was_used: true });
+        self.0.lock().put(key, Entry { private, was_used: true });
     }
 
     /// Drops the keys that were not used since the previous call.
     pub(crate) fn evict_idle(&self) {
-        self.0.lock().retain_mut(|entry| std::mem::take(&mut entry.was_used));
+        self.0.lock().retain(|_, entry| std::mem::take(&mut entry.was_used));
     }
 }
 
@@ -83,11 +82,11 @@ mod tests {
     fn evicts_least_recently_used_key() {
         let private = Arc::new(PrivateKey::parse(KeyType::Ed25519, &[7; 64]).unwrap());
         let cache = KeyCache::default();
-        for number in 0..=KEYS_MAX {
+        for number in 0..=KEYS_MAX.get() {
             cache.insert(key(number), Arc::clone(&private));
             assert!(cache.get(&key(0)).is_some());
         }
-        assert_eq!(cache.0.lock().len(), KEYS_MAX);
+        assert_eq!(cache.0.lock().len(), KEYS_MAX.get());
         assert!(cache.get(&key(1)).is_none());
     }
 }

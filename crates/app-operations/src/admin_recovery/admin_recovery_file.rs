@@ -6,20 +6,19 @@
 //!
 //! Neither value is secret. A valid MAC requires the cluster's integrity key.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
+use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::state::command::RecoverAdmin;
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_platform::directory::{parent_directory, sync_parent_directory};
+use hyperion_vault_platform::private;
 
 const LABEL: &str = "hyperion-vault admin order 1";
 const EXTENSION: &str = "admin-order";
-const UNFINISHED_EXTENSION: &str = "admin-order.new";
-const FILE_MODE: u32 = 0o600;
 /// Larger files are rejected without being read.
 const BYTES_MAX: u64 = 1_024;
 
@@ -30,14 +29,10 @@ pub fn path(state_file: &Path) -> PathBuf {
 }
 
 pub(super) fn write(path: &Path, command: &RecoverAdmin) -> io::Result<()> {
-    let unfinished = path.with_extension(UNFINISHED_EXTENSION);
-    let mut options = OpenOptions::new();
-    let mut file = options.write(true).create(true).truncate(true).mode(FILE_MODE).open(&unfinished)?;
-    file.write_all(encode(command).as_bytes())?;
-    inherit_owner(&file, path)?;
-    file.sync_all()?;
-    fs::rename(&unfinished, path)?;
-    sync_parent_directory(path)
+    let mut partial = private::create_beside(path)?;
+    partial.write_all(encode(command).as_bytes())?;
+    inherit_owner(partial.as_file(), path)?;
+    private::persist(partial, path)
 }
 
 /// Reads the recovery file. Returns `None` if it does not exist.
@@ -96,7 +91,7 @@ mod tests {
         let path = home.path().join("vault.admin-order");
         write(&path, &command).unwrap();
         let written = fs::metadata(&path).unwrap();
-        assert_eq!((written.uid(), written.gid(), written.mode() & 0o777), (other, other, FILE_MODE));
+        assert_eq!((written.uid(), written.gid(), written.mode() & 0o777), (other, other, 0o600));
     }
 
     #[test]

@@ -1,5 +1,8 @@
 //! Parses versions 1 and 2 of the [PROXY protocol](https://www.haproxy.org/download/2.6/doc/proxy-protocol.txt) header.
 //! Extensions of version 2 are skipped.
+//!
+//! The `ppp` crate departs from the specification in ways that matter here. It rejects a line that has arrived only up
+//! to its last port, accepts signed ports, and parses the addresses that `UNKNOWN` and `LOCAL` tell a receiver to ignore.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;

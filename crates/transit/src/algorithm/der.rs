@@ -1,5 +1,6 @@
 //! PEM, and access to the fields of DER keys whose contents aws-lc validates.
 
+use der::{AnyRef, Decode, SliceReader};
 use hyperion_vault_engine::pem;
 
 use crate::bytes::Text;
@@ -12,22 +13,13 @@ pub(crate) fn to_pem(label: &str, der: &[u8]) -> Text {
     Text::from([&*block, "\n"].concat())
 }
 
-/// Returns the contents of the first element, and the bytes after it.
-fn split_element(der: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (length, rest) = match der {
-        [_, length @ 0..=0x7f, rest @ ..] | [_, 0x81, length, rest @ ..] => (u16::from(*length), rest),
-        [_, 0x82, high, low, rest @ ..] => (u16::from_be_bytes([*high, *low]), rest),
-        _ => return None,
-    };
-    rest.split_at_checked(length.into())
-}
-
 /// Returns the contents of the first `N` elements of a sequence.
 fn sequence<const N: usize>(der: &[u8]) -> Option<[&[u8]; N]> {
-    let mut rest = split_element(der)?.0;
+    let sequence = AnyRef::decode(&mut SliceReader::new(der).ok()?).ok()?;
+    let mut reader = SliceReader::new(sequence.value()).ok()?;
     let mut elements = [&[][..]; N];
     for element in &mut elements {
-        (*element, rest) = split_element(rest)?;
+        *element = AnyRef::decode(&mut reader).ok()?.value();
     }
     Some(elements)
 }
