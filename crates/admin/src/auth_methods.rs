@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use crate::error::{invalid, not_found, unless_denied};
 use crate::listing::text;
+use crate::mounts::is_exact;
 use crate::{Admin, AdminError, Body, Fields, Result};
 
 /// Where most methods keep their configuration, and presumably one that only a newer server knows.
@@ -165,7 +166,7 @@ impl Admin {
             let entry = self.get::<Fields>(&format!("{route}/{path}")).await;
             let entry = entry.map_err(|error| error.missing_if(ErrorCode::MountNotFound, item(path)));
             if let Some(entry) = unless_denied(entry)? {
-                return Ok(AuthMethod::new(path, &entry.ok_or_else(missing)?));
+                return Ok(AuthMethod::new(path, &entry.filter(is_exact).ok_or_else(missing)?));
             }
         }
         Err(denied)

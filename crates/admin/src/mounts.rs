@@ -8,9 +8,11 @@ use serde_json::json;
 
 use crate::error::{invalid, not_found, unless_denied};
 use crate::listing::text;
+use crate::request::data;
 use crate::{Admin, AdminError, Body, Fields, Result};
 
 const DISABLED: &str = "sys/deleted-mounts";
+const MOUNTS: &str = "sys/mounts";
 const KV: &str = "kv";
 const LEASE_TTLS: [&str; 2] = ["default_lease_ttl", "max_lease_ttl"];
 const ID_DIGITS: usize = 32;
@@ -114,13 +116,19 @@ pub(crate) fn mount_path(path: &str) -> Result<&str> {
     Ok(path)
 }
 
+/// A read of a path below a mount describes that mount, and adds its `path`.
+pub(crate) fn is_exact(entry: &Fields) -> bool {
+    !entry.contains_key("path")
+}
+
 fn item(path: &str) -> String {
     format!("mount {path}")
 }
 
 impl Admin {
     pub async fn mounts(&self) -> Result<Vec<Mount>> {
-        let entries: Fields = self.get("sys/mounts").await?.unwrap_or_default();
+        let listed = self.send(PathVerb::Read, MOUNTS, &[("include_built_in", "true")], None).await?;
+        let entries: Fields = data(listed, PathVerb::Read, MOUNTS)?.unwrap_or_default();
         Ok(entries.iter().filter_map(|(path, entry)| Some(Mount::new(path, entry.as_object()?))).collect())
     }
 
@@ -145,7 +153,9 @@ impl Admin {
     /// Uses whichever route the token may.
     pub(crate) async fn mount_entry(&self, path: &str) -> Result<Mount> {
         let denied = match self.get::<Fields>(&format!("sys/mounts/{path}")).await {
-            Ok(entry) => return Ok(Mount::new(path, &entry.ok_or_else(|| not_found(item(path)))?)),
+            Ok(entry) => {
+                return Ok(Mount::new(path, &entry.filter(is_exact).ok_or_else(|| not_found(item(path)))?));
+            }
             Err(error) if error.is_denied() => error,
             Err(error) => return Err(error.missing_if(ErrorCode::MountNotFound, item(path))),
         };

@@ -119,23 +119,13 @@ pub(crate) async fn manage(api: &VaultApi, matched: &RouteMatch, call: &mut Call
     Ok(reply.with_warnings(warnings))
 }
 
-/// Takes the notices of a request that has no other content, if its client would not show them in a header.
+/// Takes the notices of a request that has no other content. As warnings, they turn its 204 into a 200.
 pub(crate) fn notices_for_body(call: &mut Call) -> Vec<String> {
-    let notices = if is_go_client(call) { request::take_notices() } else { Vec::new() };
+    let notices = request::take_notices();
     if !notices.is_empty() {
         call.audit.set_success_status(200);
     }
     notices
-}
-
-/// Whether the request comes from Vault's Go library, as those of its CLI and of Terraform do. It shows warnings, and
-/// accepts any status of success. Other programs may require a 204, and so get a notice in a header instead.
-fn is_go_client(call: &Call) -> bool {
-    call.headers.contains_key("x-vault-request")
-        && call
-            .headers
-            .get("user-agent")
-            .is_some_and(|agent| agent.as_bytes().starts_with(b"Go-http-client/"))
 }
 
 /// Handles the routes that need no token.

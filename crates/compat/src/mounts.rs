@@ -27,7 +27,7 @@ use crate::fields::Fields;
 use crate::inert::{self, Kind};
 use crate::reply::{HandlerResult, Reply};
 use crate::route_match::RouteMatch;
-use crate::{VaultApi, secret_mounts};
+use crate::{VaultApi, query, secret_mounts};
 
 const KV: &str = "kv";
 /// The former name of `kv`. If the built-in mount was enabled with it, an inert field of this name says so.
@@ -86,7 +86,7 @@ struct MountConfig {
 }
 
 /// The mount that a `sys/` path refers to.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 enum MountPath<'a> {
     Secrets(&'a str),
     Auth(&'a str),
@@ -104,9 +104,6 @@ impl<'a> MountPath<'a> {
 
     /// As in Vault, a read of a path below a mount describes that mount, provided that the caller may know of it.
     fn enclosing(self, api: &VaultApi, call: &mut Call) -> Result<MountPath<'a>, RequestError> {
-        if is_own_client(call) {
-            return Ok(self);
-        }
         let (MountPath::Secrets(path) | MountPath::Auth(path)) = self;
         for name in mount::enclosing_paths(path).filter(|name| *name != path) {
             let (found, full) = match self {
@@ -128,15 +125,6 @@ impl<'a> MountPath<'a> {
             }
         }
         Ok(self)
-    }
-}
-
-/// Every release of our CLI reads a mount to learn whether it is at exactly that path, and would otherwise take a
-/// folder for a mount. The earliest releases send no user agent.
-fn is_own_client(call: &Call) -> bool {
-    match call.headers.get("user-agent") {
-        Some(agent) => agent.as_bytes().starts_with(b"hyperion-vault/"),
-        None => call.headers.contains_key("authorization"),
     }
 }
 
@@ -259,8 +247,8 @@ fn auth_mounts(api: &VaultApi) -> Result<BTreeMap<String, Mount>, RequestError> 
 
 pub(crate) async fn list_secrets(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let mut mounts = secrets_mounts(api)?;
-    // Every release of `migrate` copies only the listed mounts, and this one still serves its secrets.
-    if !is_own_client(call) && api.secret_mounts.is_built_in_disabled()? {
+    // Set-up scripts expect it to be gone, but it still serves its secrets, which `migrate` must find.
+    if !query::has_flag(call.raw_query(), "include_built_in") && api.secret_mounts.is_built_in_disabled()? {
         mounts.remove(&format!("{BUILT_IN_MOUNT}/"));
     }
     Ok(Reply::flattened(&mounts))
@@ -283,10 +271,14 @@ pub(crate) async fn list_visible(api: &VaultApi, _: &RouteMatch, call: &mut Call
 pub(crate) async fn read(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
     let named = MountPath::new(&matched.path);
     let path = if matched.path.starts_with("sys/mounts/") { named.enclosing(api, call)? } else { named };
+    // Our CLI asks whether a mount is at exactly this path, so one that only encloses it says where it is.
+    let describe = |mount: Mount, name: &str| {
+        Reply::flattened(&Mount { path: (path != named).then(|| format!("{name}/")), ..mount })
+    };
     // Terraform matches these messages to detect a removed mount.
     match path {
         MountPath::Secrets(name) => match api.kv_mount_at(name)? {
-            Some(mount) => Ok(Reply::flattened(&mount)),
+            Some(mount) => Ok(describe(mount, name)),
             None => {
                 // Otherwise a second `terraform destroy` would forget the mount, and delete the vault's own key.
                 api.engines.host.check_disable_finished(name.trim_matches('/')).await?;
@@ -294,7 +286,7 @@ pub(crate) async fn read(api: &VaultApi, matched: &RouteMatch, call: &mut Call) 
             }
         },
         MountPath::Auth(name) => match api.mounts.login(name)? {
-            Some(mount) => Ok(Reply::flattened(&auth_mount(&mount))),
+            Some(mount) => Ok(describe(auth_mount(&mount), name)),
             None if matched.path.starts_with("sys/mounts/") => {
                 Err(rejected(ErrorCode::MountNotFound, format!("No secret engine mount at auth/{name}/")))
             }

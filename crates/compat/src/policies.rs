@@ -1,7 +1,6 @@
 //! Policy endpoints: `sys/policies/acl`, and the legacy `sys/policy`, which returns the policy text as `rules`.
 
 use hyperion_vault_app::access::tokenless_reads;
-use hyperion_vault_app::state::replica::request;
 use hyperion_vault_core::policy::call::{
     DeletePolicy, ListPolicies, PolicyApi, PolicyListRoute, PolicyPath, ReadPolicy, WritePolicy,
 };
@@ -78,12 +77,12 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
     }
     let expected = fields.text("expected_sha256")?;
     let allows_slashes = fields.flag("allow_slashes_in_identity_templates")?;
-    let must_warn = api
-        .policies
+    api.policies
         .write(&permit, (&text, expected.as_deref()), allows_slashes, warning.is_some(), &mut call.audit)
         .await?;
-    let reply = Reply::no_content().with_warnings(warning.map(str::to_owned));
-    Ok(if must_warn { reply.with_warnings(request::take_notices()) } else { reply })
+    Ok(Reply::no_content()
+        .with_warnings(warning.map(str::to_owned))
+        .with_warnings(crate::auth::notices_for_body(call)))
 }
 
 pub(crate) async fn delete(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {

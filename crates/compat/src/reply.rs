@@ -132,7 +132,8 @@ impl Reply {
     }
 
     pub(crate) fn into_response(mut self, request_id: &str) -> Response {
-        // Some clients accept only a 204, so a response without a body gets its notices as headers.
+        // Vault's Java driver fails without a 204 when it deletes a secret, revokes a lease or changes a mount. So a
+        // response without a body gets its notices as headers, unless its handler has taken them.
         if matches!(self.content, Content::Data { .. }) {
             self.warnings.extend(request::take_notices());
         }

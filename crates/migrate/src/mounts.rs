@@ -20,6 +20,8 @@ use crate::run::Run;
 use crate::ttls::Ttls;
 
 pub(crate) const ENGINES: &str = "sys/mounts";
+/// Lists `secret/` even if it is disabled, because it still serves its secrets. Vault has no such parameter.
+const WITH_BUILT_IN: &[(&str, &str)] = &[("include_built_in", "true")];
 pub(crate) const AUTH_METHODS: &str = "sys/auth";
 
 /// The description of the built-in mount on a new destination.
@@ -295,7 +297,12 @@ impl SourceMount {
 
 /// Returns the destination's mount at `path` in `table`.
 pub(crate) async fn read(run: &Run<'_>, table: &str, path: &str) -> Step<Option<Mount>> {
-    Ok(run.destination.read::<Table>(table).await?.and_then(|mut mounts| mounts.remove(&format!("{path}/"))))
+    let query = if table == ENGINES { WITH_BUILT_IN } else { &[] };
+    Ok(run
+        .destination
+        .read_with::<Table>(table, query)
+        .await?
+        .and_then(|mut mounts| mounts.remove(&format!("{path}/"))))
 }
 
 pub(crate) async fn copy(
@@ -310,7 +317,8 @@ pub(crate) async fn copy(
 
 /// Returns the mounts that can be copied, and reports the other engines.
 pub(crate) async fn discover(run: &Run<'_>) -> Result<Vec<SourceMount>, MigrationError> {
-    let Some(table) = run.recover(run.source.read::<Table>(ENGINES).await)?.flatten() else {
+    let query = if run.source.is_native { WITH_BUILT_IN } else { &[] };
+    let Some(table) = run.recover(run.source.read_with::<Table>(ENGINES, query).await)?.flatten() else {
         return Ok(Vec::new());
     };
     let renames = &run.options.renames;

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::grant::GrantMac;
-use hyperion_vault_core::policy::{Permit, Policy, WRAPPING_LIMITS_SINCE, call};
+use hyperion_vault_core::policy::{Permit, Policy, call};
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_core::state::command::{DeletePolicy, PutPolicy};
+use hyperion_vault_core::state::table::policies;
 use hyperion_vault_core::state::table::policies::StoredPolicy;
-use hyperion_vault_core::state::table::{meta, policies};
-use hyperion_vault_core::state::{Command, Effect, IDENTITY_SINCE, Refusal};
+use hyperion_vault_core::state::{Command, Effect, Refusal};
 
 use crate::access::tokenless_reads;
 use crate::error::AppError;
@@ -20,12 +20,6 @@ use crate::state::replica::{ChangeError, Replica, request};
 use crate::state::revision;
 use crate::state::scan::scan_table;
 
-/// The feature level from which every member can parse `subscribe`.
-const EVENT_RULES_SINCE: u32 = 14;
-/// The feature level from which every member can parse `scan`.
-const SCAN_RULES_SINCE: u32 = 15;
-/// The feature level from which every member ignores a grant without effect, and slashes can be allowed by default.
-const LENIENT_RULES_SINCE: u32 = 16;
 const CHANGED: &str = "someone else has changed or deleted the policy since you opened it";
 
 pub struct Policies {
@@ -78,29 +72,13 @@ impl Policies {
         if !is_new {
             return self.stored_slashes(name);
         }
-        Ok(policy.expects_slashes() && meta::feature_level(&*self.replica.view())? >= LENIENT_RULES_SINCE)
+        Ok(policy.expects_slashes())
     }
 
     /// Whether slashes, which may have been a default for the stored text, would now apply to other claims.
     fn extends_slashes(&self, name: &PolicyName, new: &Policy) -> Result<bool, AppError> {
         let old = self.text(&self.replica.view(), name)?.and_then(|text| Policy::parse(&text).ok());
         Ok(old.is_some_and(|old| old.expects_slashes()) && !new.expects_slashes())
-    }
-
-    /// Fails unless every member can parse the policy.
-    async fn require_levels(&self, policy: &Policy) -> Result<(), AppError> {
-        for (is_needed, level) in [
-            (policy.mentions_wrapping(), WRAPPING_LIMITS_SINCE),
-            (policy.warning().is_some(), LENIENT_RULES_SINCE),
-            (policy.mentions_scan(), SCAN_RULES_SINCE),
-            (policy.mentions_events(), EVENT_RULES_SINCE),
-            (policy.needs_identity_level(), IDENTITY_SINCE),
-        ] {
-            if is_needed {
-                self.replica.require_level(level).await?;
-            }
-        }
-        Ok(())
     }
 
     fn text(&self, view: &View, name: &PolicyName) -> Result<Option<String>, AppError> {
@@ -114,7 +92,6 @@ impl Policies {
 
     /// Creates or replaces a policy. The change applies to existing tokens immediately. Logs a warning if this node
     /// serves `reads_without_token`, which bypass policies. Without `allows_slashes`, that setting is unchanged.
-    /// Returns whether its notices must reach even a client that ignores headers.
     ///
     /// # Errors
     /// [`AppError::Invalid`] with the line number if the policy is invalid or unsupported, or if a new policy's
@@ -126,9 +103,8 @@ impl Policies {
         allows_slashes: Option<bool>,
         reads_without_token: bool,
         audit: &mut AuditContext,
-    ) -> Result<bool, AppError> {
+    ) -> Result<(), AppError> {
         let policy = Policy::parse(text).map_err(|error| AppError::Invalid(error.to_string()))?;
-        self.require_levels(&policy).await?;
         let name = permit.target().name.clone();
         let is_new = !name.is_built_in() && policies::get(&*self.replica.view(), &name)?.is_none();
         if is_new && !name.is_normalized_path() {
@@ -181,7 +157,7 @@ impl Policies {
         if reads_without_token {
             tracing::warn!(policy = permit.target().name.as_str(), "{}", tokenless_reads::WARNING);
         }
-        Ok(must_warn)
+        Ok(())
     }
 
     /// Deletes a policy if it exists.

@@ -53,10 +53,13 @@ pub(super) async fn manage(
 async fn write_role(request: &mut Request<'_>) -> Result<Response, AuthError> {
     // The write reports an invalid role, after the misspelled field that may have caused it.
     if let Ok(role) = role::apply(request.host.setting(request.name)?, request.fields) {
-        if let Some(config) = request.host.setting::<JwtConfig>(&AuthName::default())? {
-            openness::check(request.name.as_str(), &role, &config)?;
+        let config = request.host.setting::<JwtConfig>(&AuthName::default())?;
+        if let Some(config) = &config {
+            openness::check(request.name.as_str(), &role, config)?;
         }
-        openness::warnings(&role).into_iter().for_each(|warning| request.target.warn(warning));
+        for risk in openness::risks(&role, config.as_ref()) {
+            request.target.warn(format!("this role {risk}"));
+        }
     }
     request.write_role::<RoleFields, _>(role::apply).await
 }

@@ -2,6 +2,7 @@
 
 use hyperion_vault_auth::{AuthError, Host, token_fields};
 use hyperion_vault_core::auth::{AuthName, ClusterSetting, JwtConfig, JwtKeys, JwtRole};
+use hyperion_vault_core::server_url::{self, Url};
 
 use crate::identity_provider::checked_url;
 
@@ -53,21 +54,17 @@ pub(super) fn check(name: &str, role: &JwtRole, config: &JwtConfig) -> Result<()
 /// Implements [`Declaration::risk`](hyperion_vault_auth::Declaration::risk).
 pub(super) fn risk(host: &dyn Host, role: &ClusterSetting) -> Result<Option<&'static str>, AuthError> {
     let ClusterSetting::JwtRole(role) = role else { return Ok(None) };
-    if is_open(role) || has_only_common_bounds(role) {
-        let config = host.setting::<JwtConfig>(&AuthName::default())?;
-        let is_public = config.as_ref().and_then(public_issuer).is_some();
-        if role.is_interactive || role.bound_audiences.is_empty() || is_public {
-            return Ok(Some(OPEN));
-        }
-    }
-    Ok(has_plain_redirect(role).then_some(PLAIN_REDIRECT))
+    let config = host.setting::<JwtConfig>(&AuthName::default())?;
+    Ok(risks(role, config.as_ref()).next())
 }
 
-/// A warning turns a 204 into a 200. Clients of earlier releases expect the 204 for an open role with an audience.
-pub(super) fn warnings(role: &JwtRole) -> Vec<String> {
-    let open = (is_open(role) && role.bound_audiences.is_empty()).then_some(OPEN);
-    let risks = open.into_iter().chain(has_plain_redirect(role).then_some(PLAIN_REDIRECT));
-    risks.map(|risk| format!("this role {risk}")).collect()
+/// What a write of the role warns about, the gravest first.
+pub(super) fn risks(role: &JwtRole, config: Option<&JwtConfig>) -> impl Iterator<Item = &'static str> {
+    let admits_all = (is_open(role) || has_only_common_bounds(role))
+        && (role.is_interactive
+            || role.bound_audiences.is_empty()
+            || config.and_then(public_issuer).is_some());
+    admits_all.then_some(OPEN).into_iter().chain(has_plain_redirect(role).then_some(PLAIN_REDIRECT))
 }
 
 fn is_open(role: &JwtRole) -> bool {
@@ -97,12 +94,16 @@ fn public_issuer(config: &JwtConfig) -> Option<&'static str> {
         JwtKeys::Discovery(url) | JwtKeys::Jwks(url) => Some(url),
         JwtKeys::Public(_) => None,
     };
-    source.into_iter().chain(&config.bound_issuer).find_map(|url| {
-        let url = url.to_ascii_lowercase();
-        PUBLIC_ISSUERS.into_iter().find(|issuer| {
-            let rest = url.trim_start_matches("https://").strip_prefix(issuer);
-            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', ':']))
-        })
+    source.into_iter().chain(&config.bound_issuer).find_map(|text| public_issuer_at(text))
+}
+
+/// Reads the URL as a connection does. Google's issuer may lack the scheme.
+fn public_issuer_at(text: &str) -> Option<&'static str> {
+    let scheme = if text.contains("://") { "" } else { "https://" };
+    let url = Url::parse(&format!("{scheme}{text}")).ok()?;
+    let place = [server_url::host(&url).trim_end_matches('.'), url.path()].concat().to_ascii_lowercase();
+    PUBLIC_ISSUERS.into_iter().find(|issuer| {
+        place.strip_prefix(issuer).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     })
 }
 
@@ -112,6 +113,20 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn recognizes_every_spelling_of_a_public_issuer() {
+        for url in [
+            "accounts.google.com",
+            "https://GitLab.com./",
+            "https://login.microsoftonline.com:443/common/v2.0",
+        ] {
+            assert!(public_issuer_at(url).is_some(), "{url}");
+        }
+        for url in ["https://gitlab.com.example", "https://login.microsoftonline.com/commons", "kubernetes"] {
+            assert_eq!(public_issuer_at(url), None, "{url}");
+        }
+    }
 
     #[test]
     fn recognizes_bounds_that_strangers_satisfy() {

@@ -58,10 +58,9 @@ pub(super) async fn manage(request: &mut Request<'_>) -> Result<Response, AuthEr
     }
 }
 
-/// A warning turns a 204 into a 200. Clients of earlier releases expect the 204 for a role with an audience.
 async fn write_role(request: &mut Request<'_>) -> Result<Response, AuthError> {
     if let Ok(role) = role::apply(request.host.setting(request.name)?, request.fields)
-        && let Some(risk) = role::risk(&role).filter(|_| role.audience.is_none())
+        && let Some(risk) = role::risk(&role)
     {
         request.target.warn(format!("this role {risk}"));
     }

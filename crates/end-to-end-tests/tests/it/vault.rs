@@ -250,6 +250,15 @@ pub(crate) async fn expect(request: RequestBuilder, status: u16) -> Value {
     serde_json::from_str(&text).unwrap_or(Value::Null)
 }
 
+/// Joins a response's notices, from its headers and from the warnings in its body.
+pub(crate) async fn notices(response: reqwest::Response) -> String {
+    let headers = response.headers().clone();
+    let body: Value = response.json().await.unwrap_or_default();
+    let in_headers = headers.get_all("x-vault-notice").iter().map(|notice| notice.to_str().unwrap());
+    let in_body = body["warnings"].as_array().into_iter().flatten().map(|warning| warning.as_str().unwrap());
+    in_headers.chain(in_body).collect()
+}
+
 /// Resident memory of the vault's process, in bytes.
 pub(crate) fn resident_bytes(vault_pid: u32) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{vault_pid}/status")).unwrap();

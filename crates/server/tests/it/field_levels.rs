@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use hyperion_vault_core::state::{ENGINES_SINCE, FEATURE_LEVEL};
+use hyperion_vault_core::state::{FEATURE_FLOOR, FEATURE_LEVEL};
 use hyperion_vault_engine::{
     Effect, Engine, EngineError, Host, Inputs, OnRestore, Request, Response, Route, Table, Transaction, Verb,
     inputs,
@@ -100,62 +100,28 @@ async fn call(node: &Server, path: &str, body: Option<Value>) -> (u16, Value) {
     (response.status().as_u16(), response.json().await.unwrap_or_default())
 }
 
-/// Regression test: a GitLab role could not be written back as it was read.
-async fn accepts_only_the_implied_rule(node: &Server) {
-    let path = "auth/jwt/role/main";
-    let field = "refuse_merge_requests";
-    let write = async |body: Value| call(node, path, Some(body)).await;
-    let read = async || call(node, path, None).await.1["data"].take();
-    let mut claims =
-        json!({"project_path": "a", "ref": "main", "ref_type": "branch", "ref_protected": "true"});
-    assert_eq!(write(json!({"user_claim": "sub", "bound_claims": claims})).await.0, 204);
-    let role = read().await;
-    assert_eq!(role[field], true);
-    let written = send(node, path, Some(role)).await;
-    assert_eq!(written.status(), 204);
-    assert!(written.headers()["x-vault-notice"].to_str().unwrap().contains(field));
-
-    claims["project_id"] = json!("1");
-    // With these claims, the older node would admit merge requests.
-    for body in [json!({"bound_claims": claims, field: true}), json!({"bound_claims": claims})] {
-        let (status, refusal) = write(body).await;
-        assert!(status == 400 && refusal.to_string().contains("all nodes must run"), "{status} {refusal}");
-    }
-    assert_eq!(write(json!({"bound_claims": claims, field: false})).await.0, 204);
-    assert_ne!(read().await[field], true);
-}
-
 /// The first start and each refusal wait three seconds for the level to rise.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_newer_field_is_refused_until_the_last_node_is_upgraded() {
     let dir = TempDir::new().unwrap();
     let peers = format!("1=127.0.0.1:{},2=127.0.0.1:{}", free_port(), free_port());
     let new = start(&dir, &peers, "1", FEATURE_LEVEL).await;
-    let old = start(&dir, &peers, "2", ENGINES_SINCE).await;
+    let old = start(&dir, &peers, "2", FEATURE_FLOOR).await;
     until("the cluster has formed", async || (call(&new, "sys/auth", None).await.0 == 200).then_some(()))
         .await;
-    for (path, kind) in [("sys/mounts/toy", "toy"), ("sys/auth/jwt", "jwt")] {
-        assert_eq!(call(&new, path, Some(json!({"type": kind}))).await, (204, Value::Null));
-    }
-    let cases = [("toy/roles/a", "is_restricted"), ("auth/jwt/role/a", "groups_claim_required")];
-    let write = async |path: &str, field: &str, value: bool| {
-        call(&new, path, Some(json!({"user_claim": "sub", "bound_subject": "a", field: value}))).await
-    };
-    let is_refused = async |(path, field): (&str, &str)| {
-        assert!(write(path, field, false).await.0 < 300, "{path}");
-        let (status, refusal) = write(path, field, true).await;
-        let reason = format!("at feature level {ENGINES_SINCE}, but the field {field} requires");
-        assert!(status == 400 && refusal.to_string().contains(&reason), "{status} {refusal}");
-        assert_eq!(call(&new, path, None).await.1["data"][field], false);
-    };
-    tokio::join!(is_refused(cases[0]), is_refused(cases[1]), accepts_only_the_implied_rule(&new));
+    assert_eq!(call(&new, "sys/mounts/toy", Some(json!({"type": "toy"}))).await, (204, Value::Null));
+    let (path, field) = ("toy/roles/a", "is_restricted");
+    let write = async |value: bool| call(&new, path, Some(json!({field: value}))).await;
+    assert!(write(false).await.0 < 300);
+    let (status, refusal) = write(true).await;
+    let reason = format!("at feature level {FEATURE_FLOOR}, but the field {field} requires");
+    assert!(status == 400 && refusal.to_string().contains(&reason), "{status} {refusal}");
+    assert_eq!(call(&new, path, None).await.1["data"][field], false);
 
     old.stop().await.unwrap();
     let upgraded = start(&dir, &peers, "2", FEATURE_LEVEL).await;
-    for (path, field) in cases {
-        until("the level has risen", async || (write(path, field, true).await.0 < 300).then_some(())).await;
-        assert_eq!(call(&new, path, None).await.1["data"][field], true);
-    }
+    until("the level has risen", async || (write(true).await.0 < 300).then_some(())).await;
+    assert_eq!(call(&new, path, None).await.1["data"][field], true);
     for node in [new, upgraded] {
         node.stop().await.unwrap();
     }

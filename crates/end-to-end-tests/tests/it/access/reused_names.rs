@@ -1,21 +1,20 @@
 //! The server announces the rights that come with a name.
 
-use hyperion_vault_api::people::NOTICE_HEADER;
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
 use super::single_sign_on::Provider;
 use super::{get, get_as, log_in, post, post_as, put_secret, status, user, with_userpass};
-use crate::vault::{ADMIN, Vault, expect};
+use crate::vault::{ADMIN, Vault, expect, notices};
 
 async fn notice(request: RequestBuilder, status: u16) -> String {
     let response = request.send().await.unwrap();
     assert_eq!(response.status(), status, "{}", response.url());
-    response.headers().get_all(NOTICE_HEADER).iter().map(|value| value.to_str().unwrap()).collect()
+    notices(response).await
 }
 
 #[tokio::test]
-async fn warns_vaults_cli_in_the_body() {
+async fn warns_in_the_body() {
     let vault = with_userpass().await;
     user(&vault, "bob", json!({})).await;
     let entity = json!({"name": "bob", "policies": ["payroll"]});
@@ -24,15 +23,13 @@ async fn warns_vaults_cli_in_the_body() {
     let accessor = &methods["data"]["userpass/"]["accessor"];
     let alias = json!({"name": "bob", "mount_accessor": accessor, "canonical_id": entity["data"]["id"]});
     expect(vault.admin(Method::POST, "/v1/identity/entity-alias").json(&alias), 200).await;
-    let from_cli = |method, name: &str| {
-        let request = vault.admin(method, &format!("/v1/auth/userpass/users/{name}"));
-        let request = request.header("x-vault-request", "true").header("user-agent", "Go-http-client/1.1");
-        request.json(&json!({"password": "new"}))
+    let send = |method, name: &str| {
+        vault.admin(method, &format!("/v1/auth/userpass/users/{name}")).json(&json!({"password": "new"}))
     };
-    assert_eq!(notice(from_cli(Method::DELETE, "bob"), 204).await, "");
-    let warnings = expect(from_cli(Method::POST, "bob"), 200).await["warnings"].to_string();
+    assert_eq!(notice(send(Method::DELETE, "bob"), 204).await, "");
+    let warnings = expect(send(Method::POST, "bob"), 200).await["warnings"].to_string();
     assert!(warnings.contains("inherit") && warnings.contains("payroll"), "{warnings}");
-    assert_eq!(notice(from_cli(Method::POST, "eve"), 204).await, "");
+    assert_eq!(notice(send(Method::POST, "eve"), 204).await, "");
 }
 
 #[tokio::test]
@@ -42,20 +39,20 @@ async fn announces_a_folder_that_passes_to_the_next_holder_of_a_name() {
     user(&vault, "bob", json!({})).await;
     for (method, path, body, status) in [
         ("oidc", "admin/people/offboard", json!({"name": "ada@example.org"}), 200),
-        ("userpass", "auth/userpass/users/bob", json!({"password": "p"}), 204),
+        ("userpass", "auth/userpass/users/bob", json!({"password": "p"}), 200),
     ] {
         let policy =
             r#"path "secret/data/{{identity.entity.aliases.AT.name}}/*" { capabilities = ["read"] }"#;
         post(&vault, &format!("sys/policies/acl/{method}"), json!({"policy": policy.replace("AT", method)}))
             .await;
-        notice(vault.admin(Method::DELETE, "/v1/auth/userpass/users/bob"), 204).await;
+        delete(&vault, "auth/userpass/users/bob").await;
         let found = notice(vault.admin(Method::POST, &format!("/v1/{path}")).json(&body), status).await;
         assert!(found.ends_with(&format!(": personal path in policy {method}")), "{found}");
     }
 }
 
 #[tokio::test]
-async fn announces_each_kind_of_name_and_keeps_the_status() {
+async fn announces_each_kind_of_name() {
     let vault = with_userpass().await;
     let paths =
         ["kv/*", "keys/*", "auth/apps/role/ci/secret-id", "identity/group/name/ops", "sys/policies/acl/own"];
@@ -67,22 +64,22 @@ async fn announces_each_kind_of_name_and_keeps_the_status() {
     post(&vault, "identity/group", group).await;
 
     assert_eq!(
-        notice(vault.admin(Method::POST, "/v1/sys/policies/acl/old").json(&policy), 204).await,
+        notice(vault.admin(Method::POST, "/v1/sys/policies/acl/old").json(&policy), 200).await,
         "the new policy old applies at once to those that still name it: group staff"
     );
     let delegated = vault.request(Method::POST, "/v1/sys/policies/acl/own").bearer_auth(&ada).json(&policy);
-    assert!(notice(delegated, 204).await.ends_with(": 1 group"));
+    assert!(notice(delegated, 200).await.ends_with(": 1 group"));
     assert!(delete(&vault, "sys/policies/acl/own").await.ends_with(": group staff"));
     delete(&vault, "auth/userpass/users/ada").await;
     for (path, body, status, expected) in [
-        ("auth/userpass/users/ada", json!({"password": "p"}), 204, "group staff"),
+        ("auth/userpass/users/ada", json!({"password": "p"}), 200, "group staff"),
         ("auth/userpass/users/ada", json!({"token_ttl": 60}), 204, ""),
         ("sys/policies/acl/old", policy, 204, ""),
         ("sys/mounts/k", json!({"type": "kv"}), 204, ""),
         ("sys/mounts/kv", json!({"type": "kv"}), 204, "policy old"),
         ("sys/mounts/keys", json!({"type": "transit"}), 204, "policy old"),
         ("sys/auth/apps", json!({"type": "approle"}), 204, "policy old"),
-        ("auth/apps/role/ci", json!({"token_ttl": 60}), 204, "policy old"),
+        ("auth/apps/role/ci", json!({"token_ttl": 60}), 200, "policy old"),
     ] {
         let found = notice(vault.admin(Method::POST, &format!("/v1/{path}")).json(&body), status).await;
         let list = found.split("; ").next().unwrap();
@@ -96,7 +93,8 @@ const SHOP: &str = "admin/projects/shop";
 
 async fn create_user(vault: &Vault, name: &str) -> String {
     let request = vault.admin(Method::POST, &format!("/v1/auth/userpass/users/{name}"));
-    notice(request.json(&json!({"password": "new"})), 204).await
+    let response = request.json(&json!({"password": "new"})).send().await.unwrap();
+    notices(response.error_for_status().unwrap()).await
 }
 
 async fn delete(vault: &Vault, path: &str) -> String {

@@ -225,8 +225,9 @@ async fn narrowing_the_bindings_of_a_role_warns_of_stopped_renewals() {
         for (value, status) in [(wider, 200), (narrower, 400)] {
             let write = sample.vault.admin(reqwest::Method::POST, &format!("/v1/{}", client.path));
             let written = write.json(&json!({field: value})).send().await.unwrap();
-            assert_eq!(written.status(), 204, "{kind}");
-            assert_eq!(written.headers().contains_key("x-vault-notice"), status == 400, "{kind}: {value}");
+            assert_eq!(written.status(), if status == 400 { 200 } else { 204 }, "{kind}");
+            let said = crate::vault::notices(written).await;
+            assert_eq!(said.contains("stops the renewal"), status == 400, "{kind}: {said}");
             sample.with_login(&login, "POST auth/token/renew-self", status).await;
         }
     }

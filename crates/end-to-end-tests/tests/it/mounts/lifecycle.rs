@@ -115,7 +115,9 @@ async fn path_below_a_mount_describes_it_to_those_who_may_know() {
     for (below, mount) in
         [("team/kv/data/a", "team/kv"), ("old/a/tune", "old/tune"), ("auth/token/a", "auth/token")]
     {
-        assert_eq!(read(ADMIN, below, 200).await, read(ADMIN, mount, 200).await);
+        let mut enclosing = read(ADMIN, below, 200).await;
+        assert_eq!(enclosing.as_object_mut().unwrap().remove("path").is_some(), !below.ends_with("/tune"));
+        assert_eq!(enclosing, read(ADMIN, mount, 200).await);
     }
     let rules = [("sys/mounts/old/a", "read"), ("sys/mounts/secret/a", "read"), ("old/a", "read")];
     let token = token_with(&vault, "app", &rules).await;

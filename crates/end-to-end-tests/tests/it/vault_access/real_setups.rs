@@ -31,6 +31,8 @@ async fn unbound_role_is_refused_only_at_a_public_issuer() {
         "allowed_redirect_uris": "http://localhost:8250/oidc/callback"});
     api.set(ROLE, by_groups.clone()).await;
     api.warns(ROLE, json!({"token_policies": "shop"}), "every account").await;
+    api.warns(ROLE, json!({"bound_audiences": "vault"}), "every account").await;
+    api.warns(ROLE, json!({"bound_audiences": []}), "every account").await;
     api.refuses(CONFIG, public.clone(), "the role staff would admit anyone").await;
     api.set(CONFIG, config("bound_issuer", "https://gitlab.company.example")).await;
     api.set(ROLE, by_groups).await;
@@ -53,6 +55,8 @@ async fn harmless_mistakes_cause_warnings() {
     let any =
         json!({"bound_service_account_names": "*", "bound_service_account_namespaces": "*", "policies": "a"});
     api.warns("auth/kubernetes/role/any", any, "every pod").await;
+    // A pod chooses its audience.
+    api.warns("auth/kubernetes/role/any", json!({"audience": "vault"}), "every pod").await;
 
     let rule = |capability| json!({"policy": format!(r#"path "secret/*/db" {{ capabilities = ["{capability}"] }}"#)});
     api.refuses("sys/policies/acl/a", rule("deny"), "use `+`").await;

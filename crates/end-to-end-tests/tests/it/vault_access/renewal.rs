@@ -14,11 +14,13 @@ pub(super) async fn renew(api: &Api, auth: &Value, status: u16) -> Option<u64> {
     renewed["auth"]["lease_duration"].as_u64()
 }
 
-/// Returns the notices of a write, which must keep its 204.
+/// Returns the warnings of a write, which has a body only for them.
 async fn notices(api: &Api, path: &str, change: Value) -> String {
     let response = api.0.admin(Method::POST, &format!("/v1/{path}")).json(&change).send().await.unwrap();
-    assert_eq!(response.status(), 204);
-    response.headers().get_all("x-vault-notice").iter().map(|notice| notice.to_str().unwrap()).collect()
+    let status = response.status();
+    let said = crate::vault::notices(response).await;
+    assert_eq!(status, if said.is_empty() { 204 } else { 200 }, "{said}");
+    said
 }
 
 /// Makes a write that must warn, with this reason.
@@ -72,9 +74,7 @@ async fn restricted_or_deleted_token_role_stops_renewals() {
         let auth = api.auth("auth/token/create/job", json!({})).await;
         renew(&api, &auth, 200).await;
         let write = api.0.admin(method.parse().unwrap(), &format!("/v1/{path}")).json(&change);
-        let response = write.send().await.unwrap();
-        assert_eq!(response.status(), 204);
-        assert!(response.headers()["x-vault-notice"].to_str().unwrap().contains("stops the renewal"));
+        assert!(expect(write, 200).await["warnings"].to_string().contains("stops the renewal"));
         renew(&api, &auth, 400).await;
     }
 }
@@ -120,9 +120,7 @@ async fn a_token_renews_with_its_own_rights_unless_it_would_escape_a_restriction
             }
         }
     }
-    // Vault's CLI shows only the warnings in a body.
     let write = api.0.admin(Method::POST, "/v1/auth/approle/role/shop/policies");
-    let write = write.header("x-vault-request", "true").header("user-agent", "Go-http-client/1.1");
     let written = expect(write.json(&json!({"token_policies": "other"})), 200).await;
     assert!(written["warnings"].to_string().contains("no longer gives the policy shop"), "{written}");
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use hyperion_vault_api::people::NOTICE_HEADER;
+use hyperion_vault_fixtures::webhook::Receiver;
 use reqwest::RequestBuilder;
 use serde_json::{Value, json};
 
@@ -52,6 +52,8 @@ pub(super) struct Office<'a> {
     pub vault: Vault,
     slapd: &'a Slapd,
     pub ci_issuer: JwtIssuer,
+    /// Is told of emergencies.
+    pub chat: Receiver,
     /// Their username in the directory, which is also the name of their group there.
     pub account: String,
     pub entity: Value,
@@ -90,6 +92,7 @@ impl<'a> Office<'a> {
             vault: Vault::start(&[("VAULT_READ_AUTH", "token"), ("VAULT_AUTH_MAX_FAILURES", "0")]),
             slapd,
             ci_issuer: JwtIssuer::generate(),
+            chat: Receiver::start(),
             account,
             entity: Value::Null,
             target,
@@ -225,9 +228,7 @@ impl<'a> Office<'a> {
     /// Makes a change as an admin, and returns its notices.
     pub(super) async fn notices(&self, line: &str, body: Value) -> String {
         let response = self.request(ADMIN, line, &body).send().await.unwrap();
-        let notices =
-            response.headers().get_all(NOTICE_HEADER).iter().map(|value| value.to_str().unwrap()).collect();
         assert!(response.status().is_success(), "{line}: {}", response.text().await.unwrap());
-        notices
+        crate::vault::notices(response).await
     }
 }

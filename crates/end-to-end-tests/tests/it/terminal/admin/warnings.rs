@@ -60,14 +60,13 @@ async fn null_says_what_it_has_removed_from_a_list() {
         assert_eq!(write(Value::Null), "", "{path}");
     }
 
-    // Other programs may insist on the 204 of earlier releases.
-    for (agent, status) in [("Go-http-client/1.1", 200), ("curl", 204)] {
+    for agent in ["Go-http-client/1.1", "curl"] {
         admin.ok("write db/config/shop allowed_roles=app verify_connection=false");
         let request = vault.request(Method::POST, "/v1/db/config/shop").bearer_auth(ADMIN);
         let request = request.header("x-vault-request", "true").header("user-agent", agent);
         let body = json!({"allowed_roles": null, "verify_connection": false});
-        let reply = expect(request.body(body.to_string()), status).await;
-        assert_eq!(reply.to_string().contains("1 entry from allowed_roles: app."), status == 200, "{reply}");
+        let reply = expect(request.body(body.to_string()), 200).await;
+        assert!(reply["warnings"].to_string().contains("1 entry from allowed_roles: app."), "{reply}");
     }
 
     admin.ok("write auth/token/roles/ci allowed_entity_aliases=hidden");
