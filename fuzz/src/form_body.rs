@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use hyperion_vault_core::urlencoded;
 
 use crate::vault_form::{is_form, to_json};
 
@@ -15,10 +15,8 @@ pub fn check(input: &[u8]) -> bool {
     let Ok(json) = to_json(input) else { return false };
     let fields: BTreeMap<String, String> = serde_json::from_slice(&json).unwrap();
     assert!(json.len() <= 2 * input.len() + 8 * fields.len());
-    let encode = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
-    let pairs =
-        Vec::from_iter(fields.iter().map(|(name, value)| format!("{}={}", encode(name), encode(value))));
-    assert_eq!(*to_json(pairs.join("&").as_bytes()).unwrap(), *json);
+    let pairs = Vec::from_iter(fields.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    assert_eq!(*to_json(urlencoded::encode(&pairs).as_bytes()).unwrap(), *json);
     true
 }
 

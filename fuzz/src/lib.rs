@@ -42,6 +42,7 @@ pub mod properties;
 pub mod proxy_protocol;
 pub mod pull_request;
 pub mod sections;
+pub mod server_url;
 pub mod settings_lines;
 pub mod snapshots;
 pub mod ssh_keys;
@@ -156,6 +157,7 @@ mod seeds_are_accepted {
         pki_documents,
         token_template,
         totp_url,
+        server_url,
         ca_fingerprint,
         pull_request,
         vendor_expiry,

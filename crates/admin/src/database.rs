@@ -220,6 +220,7 @@ impl Database<'_> {
 }
 
 /// Whether a connection URL, MySQL DSN or list of settings contains a password instead of its placeholder.
+/// The `url` crate reads only the first of these, and only with a single host.
 #[must_use]
 pub fn contains_password(url: &str) -> bool {
     let address = url.split_once("://").map_or(url, |(_, address)| address);

@@ -1,7 +1,5 @@
 //! Reports the status of the cluster, adds, promotes and removes members, and transfers leadership.
 
-mod host_port;
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,18 +8,14 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::{ClusterStatus, MemberChange, MemberStatus, Membership, MembershipError};
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::host_port::HostPort;
 use hyperion_vault_core::policy::{AdminPermit, Permit, call};
 use hyperion_vault_core::state::table::meta;
 use tokio::time::Instant;
 
-pub use host_port::{HostPort, HostPortError};
-
 /// How long to wait for this node to learn the new leader after a step-down.
 const NEW_LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-
-/// The feature level from which a node can be added before it runs.
-pub const EXPECTED_NODES_SINCE: u32 = 16;
 
 /// Manages cluster membership.
 #[derive(Clone)]
@@ -136,7 +130,7 @@ impl Cluster {
         new: NewNode,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        self.replica.require_level(EXPECTED_NODES_SINCE).await?;
+        self.replica.check_floor()?;
         let address = new.address.to_string();
         let conflict = |member: &MemberStatus| {
             if member.address.is_empty() {

@@ -2,6 +2,8 @@
 
 use futures::future::BoxFuture;
 use hyperion_vault_auth::{AuthError, OAuthError, invalid};
+use hyperion_vault_core::host_port::is_loopback;
+use hyperion_vault_core::server_url::{self, HTTP_SCHEMES};
 use zeroize::Zeroizing;
 
 /// Maximum JWT size. GitHub and GitLab tokens are about 2 KiB.
@@ -88,11 +90,9 @@ pub enum ProviderError {
 
 /// Requires HTTPS except on loopback, so that a network attacker cannot substitute keys.
 pub(crate) fn checked_url(field: &str, url: &str) -> Result<String, AuthError> {
-    let is_loopback = ["http://localhost", "http://127.0.0.1", "http://[::1]"]
-        .iter()
-        .any(|own| url.strip_prefix(own).is_some_and(|rest| rest.is_empty() || rest.starts_with([':', '/'])));
-    let is_plain = url.bytes().all(|byte| byte.is_ascii_graphic()) && !url.contains(['@', '#']);
-    if (url.starts_with("https://") || is_loopback) && is_plain && url.len() <= URL_BYTES_MAX {
+    let is_private = server_url::parse(url, HTTP_SCHEMES)
+        .is_some_and(|parsed| parsed.scheme() == "https" || is_loopback(server_url::host(&parsed)));
+    if is_private && url.is_ascii() && url.len() <= URL_BYTES_MAX {
         return Ok(url.to_owned());
     }
     Err(invalid(field, "must be a URL that begins with https://"))

@@ -15,7 +15,6 @@ mod id_token;
 mod issuer_keys;
 mod keys;
 mod openness;
-mod parameters;
 mod redirect;
 mod role;
 pub(crate) mod routes;

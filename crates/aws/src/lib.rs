@@ -28,7 +28,7 @@ pub use profiles::{has_implicit_profile, profile_settings};
 pub use region::{GLOBAL_STS_HOST, Region};
 pub use reply::{CallError, Page, Reply, is_throttling};
 pub use request::{
-    ALGORITHM, Credentials, FORM_TYPE, IAM_VERSION, Request, RequestError, STS_VERSION, authority, form,
+    ALGORITHM, Credentials, FORM_TYPE, IAM_VERSION, Request, RequestError, STS_VERSION, authority,
 };
 pub use sdk_client::{describe, sdk_client};
 pub use transport::Transport;

@@ -8,7 +8,7 @@ use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningParams, Sign
 use aws_sigv4::sign::v4;
 use aws_smithy_runtime_api::client::identity::Identity;
 use hyperion_vault_core::time::Timestamp;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use hyperion_vault_core::urlencoded;
 use zeroize::Zeroizing;
 
 use crate::Region;
@@ -17,7 +17,6 @@ pub const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 pub const FORM_TYPE: &str = "application/x-www-form-urlencoded";
 pub const IAM_VERSION: &str = "2010-05-08";
 pub const STS_VERSION: &str = "2011-06-15";
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 /// A request cannot be addressed or signed.
 #[derive(Debug, thiserror::Error)]
@@ -49,7 +48,7 @@ impl Request {
     /// Calls an action at `endpoint`, which has no path.
     #[must_use]
     pub fn query(endpoint: &str, parameters: &[(&str, &str)]) -> Request {
-        Request { body: form(parameters), ..Request::new("POST", format!("{endpoint}/")) }
+        Request { body: urlencoded::encode(parameters), ..Request::new("POST", format!("{endpoint}/")) }
             .with_header("host", authority(endpoint))
             .with_header("content-type", FORM_TYPE)
     }
@@ -97,19 +96,7 @@ pub(crate) fn unsigned(cause: impl Display) -> RequestError {
     RequestError(format!("cannot sign the request to AWS: {cause}"))
 }
 
-/// Encodes a body or query. The names must need no escaping.
-#[must_use]
-pub fn form(parameters: &[(&str, &str)]) -> Zeroizing<String> {
-    let bytes_max = parameters.iter().map(|(name, value)| name.len() + 3 * value.len() + 2).sum();
-    let mut text = Zeroizing::new(String::with_capacity(bytes_max));
-    for (name, value) in parameters {
-        text.extend([*name, "="].into_iter().chain(utf8_percent_encode(value, ESCAPED)).chain(["&"]));
-    }
-    text.pop();
-    text
-}
-
-/// Returns the host and port of a URL.
+/// Returns the host and port of a URL as they were typed. A signature covers them, so `url` must not normalize them.
 #[must_use]
 pub fn authority(url: &str) -> &str {
     url.split_once("://").and_then(|(_, rest)| rest.split(['/', '?']).next()).unwrap_or_default()

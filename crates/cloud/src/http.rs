@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
+use hyperion_vault_core::urlencoded::encode;
 use hyperion_vault_outbound::{self as outbound, Client, Reply, Route, Settings, is_loopback};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Method, RequestBuilder, Url};
-use zeroize::Zeroizing;
 
 use crate::CredentialError;
 
@@ -39,19 +38,6 @@ pub(crate) fn form_request(
 ) -> Result<RequestBuilder, outbound::Error> {
     let request = client.request(Method::POST, url)?;
     Ok(request.header(CONTENT_TYPE, "application/x-www-form-urlencoded").body(encode(fields).to_string()))
-}
-
-/// Encodes a query or a form.
-pub(crate) fn encode(fields: &[(&str, &str)]) -> Zeroizing<String> {
-    // Reallocation would leave a copy of a secret in memory.
-    let bytes_max = fields.iter().map(|(name, value)| name.len() + value.len() * 3 + 2).sum();
-    let mut text = Zeroizing::new(String::with_capacity(bytes_max));
-    for (name, value) in fields {
-        let separator = if text.is_empty() { "" } else { "&" };
-        text.extend([separator, name, "="]);
-        text.extend(utf8_percent_encode(value, NON_ALPHANUMERIC));
-    }
-    text
 }
 
 /// Parses the URL of a server that is sent a credential, and removes a final slash. The error does not quote `text`.

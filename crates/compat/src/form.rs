@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use hyperion_vault_core::urlencoded;
 use hyperion_vault_engine::secret_json;
-use percent_encoding::percent_decode;
 use zeroize::Zeroizing;
 
 const FIELDS_MAX: usize = 1_024;
+const NOT_UTF8: &str = "a field is not valid UTF-8";
 
 /// Whether a body with the form content type is a form. `curl -d` also sends JSON with that type, and malformed JSON must
 /// remain an error instead of becoming the name of a field.
@@ -17,15 +18,15 @@ pub(crate) fn is_form(body: &[u8]) -> bool {
 
 /// As in Vault, every value is a string, and the values of a repeated name are joined with commas.
 pub(crate) fn to_json(body: &[u8]) -> Result<Zeroizing<Vec<u8>>, &'static str> {
+    check_escapes(body)?;
+    let body = str::from_utf8(body).map_err(|_| NOT_UTF8)?;
+    let decode = |text| urlencoded::decode(text).map_err(|_| NOT_UTF8);
     let mut fields: BTreeMap<String, Vec<Zeroizing<String>>> = BTreeMap::new();
-    for (index, pair) in body.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()).enumerate() {
+    for (index, (name, value)) in urlencoded::pairs(body).enumerate() {
         if index == FIELDS_MAX {
             return Err("it has too many fields");
         }
-        let mut parts = pair.splitn(2, |byte| *byte == b'=');
-        let name = decode(parts.next().unwrap_or_default())?;
-        let value = decode(parts.next().unwrap_or_default())?;
-        fields.entry(name.as_str().to_owned()).or_default().push(value);
+        fields.entry(decode(name)?.as_str().to_owned()).or_default().push(decode(value)?);
     }
     let values: Vec<_> = fields.values().map(|values| join(values)).collect();
     let object: BTreeMap<_, _> = fields.keys().zip(values.iter().map(|value| value.as_str())).collect();
@@ -36,7 +37,8 @@ fn join(values: &[Zeroizing<String>]) -> Zeroizing<String> {
     Zeroizing::new(Vec::from_iter(values.iter().map(|value| value.as_str())).join(","))
 }
 
-fn decode(text: &[u8]) -> Result<Zeroizing<String>, &'static str> {
+/// Unlike a browser, `curl -d` sends a value as it was typed.
+fn check_escapes(text: &[u8]) -> Result<(), &'static str> {
     let mut escapes = text.split(|byte| *byte == b'%').skip(1);
     if !escapes.all(|rest| rest.get(..2).is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit))) {
         return Err("a % is not followed by two hexadecimal digits; write it as %25");
@@ -45,10 +47,5 @@ fn decode(text: &[u8]) -> Result<Zeroizing<String>, &'static str> {
     if text.iter().any(|byte| byte.is_ascii_control() && !byte.is_ascii_whitespace()) {
         return Err("a control character is not percent-encoded");
     }
-    let spaced =
-        Zeroizing::new(Vec::from_iter(text.iter().map(|&byte| if byte == b'+' { b' ' } else { byte })));
-    let mut decoded = Zeroizing::new(Vec::<u8>::with_capacity(text.len()));
-    decoded.extend(percent_decode(&spaced));
-    let text = str::from_utf8(&decoded).map_err(|_| "a field is not valid UTF-8")?;
-    Ok(Zeroizing::new(text.to_owned()))
+    Ok(())
 }

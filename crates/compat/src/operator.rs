@@ -2,6 +2,7 @@
 
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::ports::Role;
+use hyperion_vault_core::host_port;
 use hyperion_vault_core::policy::call::{ReadKeyStatus, ReadMembers, ReadPeers, StepDown};
 use hyperion_vault_pipeline::Call;
 use serde_json::json;
@@ -29,7 +30,7 @@ pub(crate) async fn read_members(api: &VaultApi, _: &RouteMatch, call: &mut Call
     let status = api.cluster.members(&call.principal()?.permit(ReadMembers(()))?);
     let now = api.replica.present_time();
     let nodes = status.members.iter().map(|member| {
-        let host = member.address.rsplit_once(':').map_or("", |(host, _)| host.trim_matches(['[', ']']));
+        let (host, _) = host_port::split(&member.address);
         let silent_ms = member.last_contact.and_then(|elapsed| u64::try_from(elapsed.as_millis()).ok());
         json!({
             "hostname": host,

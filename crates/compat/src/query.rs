@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 
 use hyperion_vault_pipeline::RequestError;
-use percent_encoding::percent_decode_str;
 
 use crate::error::invalid;
 
@@ -37,11 +36,7 @@ pub(crate) fn is_given(query: &str, parameter: &str) -> bool {
 
 /// Iterates over the decoded names and values.
 pub(crate) fn parameters(query: &str) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
-    let pairs = query.split('&').filter(|pair| !pair.is_empty());
-    pairs.map(|pair| {
-        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        (decode(name), decode(value))
-    })
+    form_urlencoded::parse(query.as_bytes())
 }
 
 /// Returns the first value of a parameter.
@@ -56,14 +51,6 @@ pub(crate) fn unknown<'a>(query: &'a str, known: &[&str]) -> Vec<Cow<'a, str>> {
     unknown.sort_unstable();
     unknown.dedup();
     unknown
-}
-
-fn decode(text: &str) -> Cow<'_, str> {
-    if text.contains('+') {
-        let spaced = text.replace('+', " ");
-        return Cow::Owned(percent_decode_str(&spaced).decode_utf8_lossy().into_owned());
-    }
-    percent_decode_str(text).decode_utf8_lossy()
 }
 
 #[cfg(test)]

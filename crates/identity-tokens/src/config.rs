@@ -1,12 +1,12 @@
 //! The issuer: the address at which verifiers find the keys.
 
-use std::net::Ipv6Addr;
-
+use hyperion_vault_core::host_port;
+use hyperion_vault_core::server_url::{self, HTTP_SCHEMES};
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{EngineError, Host, Inputs, OnRestore, Response, Table, Transaction, inputs};
 use serde::{Deserialize, Serialize};
 
-use crate::{FEATURE_LEVEL, require};
+use crate::require;
 
 /// Has one [`Config`].
 pub(crate) const CONFIG: Table =
@@ -29,7 +29,7 @@ inputs! {
     #[serde(default)]
     pub(crate) struct Config {
         /// The address at which verifiers reach this vault, without a path, such as https://vault.example.com.
-        issuer: String => common since(FEATURE_LEVEL),
+        issuer: String => common,
     }
 }
 
@@ -61,33 +61,14 @@ pub(crate) async fn write(
 
 fn warnings(issuer: &str, requires_tls_1_3: bool) -> Vec<String> {
     let suits_aws =
-        issuer.strip_prefix("https://").is_some_and(|authority| split_port(authority).1.is_none());
+        issuer.strip_prefix("https://").is_some_and(|authority| host_port::split(authority).1.is_none());
     let warnings = [(true, ISSUER_SET), (!suits_aws, AWS_ADDRESS), (requires_tls_1_3, AWS_TLS)];
     warnings.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect()
 }
 
-fn split_port(authority: &str) -> (&str, Option<&str>) {
-    match authority.rsplit_once(':') {
-        Some((host, port)) if !authority.ends_with(']') => (host, Some(port)),
-        _ => (authority, None),
-    }
-}
-
 fn is_origin(text: &str) -> bool {
-    let Some(authority) = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://")) else {
-        return false;
-    };
-    let (host, port) = split_port(authority);
-    let is_port = |port: &str| port.bytes().all(|byte| byte.is_ascii_digit()) && port.parse::<u16>().is_ok();
-    is_host(host) && port.is_none_or(is_port)
-}
-
-fn is_host(host: &str) -> bool {
-    if let Some(address) = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
-        return address.parse::<Ipv6Addr>().is_ok();
-    }
-    (1..=HOST_BYTES_MAX).contains(&host.len())
-        && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
+    server_url::parse_origin(text, HTTP_SCHEMES)
+        .is_some_and(|url| server_url::host(&url).len() <= HOST_BYTES_MAX)
 }
 
 #[cfg(test)]

@@ -2,16 +2,17 @@
 
 use std::net::IpAddr;
 
+use hyperion_vault_core::{host_port, server_url};
 use reqwest::Url;
 
 /// The metadata service and the EKS agent have their IPv6 addresses in this /32.
 const EC2_NETWORK: [u16; 2] = [0xfd00, 0xec2];
 
-/// Whether the URL names this machine.
+/// Whether the URL names this machine. A connection to the unspecified address reaches it too.
 #[must_use]
 pub fn is_loopback(url: &Url) -> bool {
-    url.domain().is_some_and(|name| name.trim_end_matches('.') == "localhost")
-        || address(url).is_some_and(|address| address.is_loopback() || address.is_unspecified())
+    host_port::is_loopback(server_url::host(url).trim_end_matches('.'))
+        || address(url).is_some_and(|address| address.is_unspecified())
 }
 
 /// Whether the host would mean another machine at a proxy, as loopback and metadata services do.
@@ -28,7 +29,7 @@ pub(crate) fn is_local(url: &Url) -> bool {
 }
 
 pub(crate) fn address(url: &Url) -> Option<IpAddr> {
-    let address: IpAddr = url.host_str()?.trim_matches(['[', ']']).parse().ok()?;
+    let address: IpAddr = server_url::host(url).parse().ok()?;
     Some(address.to_canonical())
 }
 

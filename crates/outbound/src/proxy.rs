@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use hyperion_vault_core::host_port;
 use ipnet::IpNet;
 use reqwest::{ClientBuilder, Proxy, Url};
 use tower::BoxError;
@@ -66,13 +67,11 @@ fn excludes(entry: &str, url: &Url) -> bool {
     if let Ok(network) = entry.parse::<IpNet>() {
         return address(url).is_some_and(|address| network.contains(&address));
     }
-    let with_port = entry.rsplit_once(':').filter(|(host, _)| !host.contains(':') || host.ends_with(']'));
-    let host = match with_port {
-        Some((_, port)) if port.parse::<u16>().ok() != url.port_or_known_default() => return false,
-        Some((host, _)) => host,
-        None => entry,
-    };
-    if let Ok(excluded) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
+    let (host, port) = host_port::split(entry);
+    if port.is_some_and(|port| port.parse::<u16>().ok() != url.port_or_known_default()) {
+        return false;
+    }
+    if let Ok(excluded) = host.parse::<IpAddr>() {
         return address(url) == Some(excluded);
     }
     let domain = host.trim_start_matches('*').trim_matches('.');

@@ -6,7 +6,8 @@ use std::time::Duration;
 use axum::body::HttpBody;
 use bytes::Bytes;
 use http_body_util::BodyExt;
-use hyperion_vault_api::wiped::{Wiped, wipe};
+use hyperion_vault_api::wiped::{append, wipe};
+use hyperion_vault_core::secret_buffer::SecretBuffer;
 use tokio::time::timeout;
 use zeroize::Zeroizing;
 
@@ -68,25 +69,29 @@ where
     if declared_len > limits.bytes_max {
         return Err(BodyError::TooLarge { bytes_max: limits.bytes_max });
     }
-    let buffer = Wiped::with_capacity(declared_len.min(RESERVED_BYTES_MAX));
+    let buffer = SecretBuffer::with_capacity(declared_len.min(RESERVED_BYTES_MAX));
     timeout(limits.total_max, collect(body, buffer, limits)).await.unwrap_or(Err(BodyError::TooSlow))
 }
 
-async fn collect<B>(body: B, mut buffer: Wiped, limits: BodyLimits) -> Result<Zeroizing<Vec<u8>>, BodyError>
+async fn collect<B>(
+    body: B,
+    mut buffer: SecretBuffer,
+    limits: BodyLimits,
+) -> Result<Zeroizing<Vec<u8>>, BodyError>
 where
     B: HttpBody<Data = Bytes>,
 {
     let mut body = pin!(body);
     loop {
         let next = timeout(limits.idle_max, body.frame()).await.map_err(|_| BodyError::TooSlow)?;
-        let Some(frame) = next else { return Ok(buffer.into_bytes()) };
+        let Some(frame) = next else { return Ok(buffer.finish()) };
         // Trailers are ignored.
         let Ok(chunk) = frame.map_err(|_| BodyError::Broken)?.into_data() else { continue };
         if buffer.len() + chunk.len() > limits.bytes_max {
             wipe(chunk);
             return Err(BodyError::TooLarge { bytes_max: limits.bytes_max });
         }
-        buffer.take(chunk);
+        append(&mut buffer, chunk);
     }
 }
 

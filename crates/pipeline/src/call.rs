@@ -17,6 +17,7 @@ use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::text_file;
+use hyperion_vault_core::urlencoded::pairs;
 use hyperion_vault_http::serve::{Peer, PeerCertificates};
 use serde::de::DeserializeOwned;
 use zeroize::Zeroizing;
@@ -127,11 +128,7 @@ impl Call {
     /// [`RequestError`], which never quotes the body.
     pub async fn json<T: DeserializeOwned>(&mut self) -> Result<T, RequestError> {
         self.check_media_type(JSON_MEDIA_TYPE)?;
-        let body = self.bytes().await?;
-        if is_plain_utf8(&body) {
-            return Ok(json::parse(&body)?);
-        }
-        Ok(json::parse(decode_text(&body)?.as_bytes())?)
+        Ok(json::parse(&self.bytes().await?)?)
     }
 
     /// Consumes and parses a JSON body that may exceed the usual limit. The handler can't be restarted afterwards.
@@ -182,7 +179,11 @@ impl Call {
     /// # Errors
     /// [`RequestError::Body`].
     pub async fn bytes(&mut self) -> Result<Zeroizing<Vec<u8>>, RequestError> {
-        let body = self.raw_bytes().await?;
+        let mut body = self.raw_bytes().await?;
+        // `curl --data-binary @FILE` sends a file as its editor saved it.
+        if text_file::is_marked(&body) {
+            body = Zeroizing::new(decode_text(&body)?.as_bytes().to_vec());
+        }
         match self.body_decoder {
             Some(decoder) => decoder(self, body),
             None => Ok(body),
@@ -264,8 +265,7 @@ impl Call {
         let mut list = Vec::new();
         let mut values = [const { None }; N];
         let query = self.query.as_deref().unwrap_or_default();
-        for pair in query.split('&').filter(|pair| !pair.is_empty()) {
-            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+        for (name, value) in pairs(query) {
             let slot = known.iter().position(|known| *known == name).and_then(|index| values.get_mut(index));
             match slot {
                 Some(slot @ None) => *slot = Some(decode(value)?),
@@ -291,7 +291,7 @@ impl Call {
     /// # Errors
     /// [`AppError::Rejected`].
     pub fn refuse_help_on_changes(&self) -> Result<(), AppError> {
-        if self.method.is_safe() || !self.raw_query().split('&').any(|pair| parameter_name(pair) == "help") {
+        if self.method.is_safe() || !pairs(self.raw_query()).any(|(name, _)| name == "help") {
             return Ok(());
         }
         let message = "unknown query parameter: only paths of the Vault API have help".to_owned();
@@ -318,13 +318,15 @@ impl Call {
 
     fn take_parameter(&mut self, name: &str) -> Result<Option<String>, AppError> {
         let Some(query) = &self.query else { return Ok(None) };
-        let (matching, rest): (Vec<_>, Vec<_>) =
-            query.split('&').partition(|pair| parameter_name(pair) == name);
-        let [pair] = matching.as_slice() else {
-            return if matching.is_empty() { Ok(None) } else { Err(duplicate_parameter()) };
-        };
-        let value = decode(pair.split_once('=').map_or("", |(_, value)| value))?;
-        self.query = Some(rest.join("&"));
+        let mut matching = pairs(query).filter(|(found, _)| *found == name);
+        let Some((_, value)) = matching.next() else { return Ok(None) };
+        if matching.count() > 0 {
+            return Err(duplicate_parameter());
+        }
+        let value = decode(value)?;
+        // The other parameters stay as they were sent.
+        self.query =
+            Some(Vec::from_iter(query.split('&').filter(|pair| parameter_name(pair) != name)).join("&"));
         Ok(Some(value))
     }
 
@@ -347,11 +349,6 @@ fn client_certificates(connection: &Extensions, client: IpAddr) -> Option<PeerCe
 
 fn decode_text(body: &[u8]) -> Result<Zeroizing<String>, AppError> {
     text_file::decode(body).map_err(|error| AppError::Invalid(format!("invalid request body: it {error}")))
-}
-
-/// Returns `false` if the body starts with a byte-order mark or looks like UTF-16, as files saved by editors may.
-fn is_plain_utf8(body: &[u8]) -> bool {
-    !matches!(body, [0 | 0xef | 0xfe | 0xff, ..] | [_, 0, ..])
 }
 
 fn matches_media_type(content_type: &[u8], media_type: &str) -> bool {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use axum::http::HeaderMap;
 use axum::http::header::{ACCEPT_LANGUAGE, HOST};
 use axum::http::uri::Authority;
+use hyperion_vault_core::host_port;
 use hyperion_vault_http::tls::ReloadableTls;
 
 use crate::Call;
@@ -41,9 +42,9 @@ impl HostNames {
 
     /// Whether the request target and every `Host` header name this server.
     fn knows_names(&self, target: Option<&Authority>, headers: &HeaderMap) -> bool {
-        let from_target = target.map(Authority::host);
+        let from_target = target.map(|authority| host_port::split(authority.host()).0);
         let from_headers = headers.get_all(HOST).iter().map(|value| parse_host(value.as_bytes()));
-        from_target.map(strip_brackets).into_iter().chain(from_headers).all(|name| self.is_allowed(name))
+        from_target.into_iter().chain(from_headers).all(|name| self.is_allowed(name))
     }
 
     fn is_allowed(&self, name: &str) -> bool {
@@ -82,16 +83,8 @@ fn is_from_insecure_page(headers: &HeaderMap) -> bool {
 fn parse_host(value: &[u8]) -> &str {
     let Ok(text) = std::str::from_utf8(value) else { return "\u{fffd}" };
     let text = text.trim();
-    let is_port = |port: &str| port.bytes().all(|byte| byte.is_ascii_digit());
-    match text.rsplit_once(':') {
-        Some((host, port)) if is_port(port) => strip_brackets(host),
-        _ => strip_brackets(text),
-    }
-}
-
-/// Removes the brackets around an IPv6 literal (RFC 3986, section 3.2.2).
-fn strip_brackets(host: &str) -> &str {
-    host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host)
+    let (host, port) = host_port::split(text);
+    if port.is_none_or(|port| port.bytes().all(|byte| byte.is_ascii_digit())) { host } else { text }
 }
 
 /// Matches `name` against a pattern whose first label may be `*`.

@@ -2,7 +2,7 @@
 
 use axum::http::{HeaderMap, HeaderName};
 use hyperion_vault_app::error::AppError;
-use percent_encoding::percent_decode_str;
+use hyperion_vault_core::urlencoded;
 
 /// Returns the header's value, unless it is repeated with a different one.
 #[must_use]
@@ -51,7 +51,7 @@ pub(crate) fn duplicate_parameter() -> AppError {
 }
 
 pub(crate) fn decode(value: &str) -> Result<String, AppError> {
-    let spaced = value.replace('+', " ");
-    let decoded = percent_decode_str(&spaced).decode_utf8();
-    Ok(decoded.map_err(|_| AppError::Invalid("a query parameter is not UTF-8".to_owned()))?.into_owned())
+    let mut decoded = urlencoded::decode(value)
+        .map_err(|_| AppError::Invalid("a query parameter is not UTF-8".to_owned()))?;
+    Ok(std::mem::take(&mut *decoded))
 }

@@ -8,6 +8,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::limits::rate_limits::meter::{self, Meter, Target, secret_path};
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::mount::Mount;
+use hyperion_vault_core::urlencoded::pairs;
 
 use crate::call::Call;
 use crate::error::RequestError;
@@ -99,7 +100,9 @@ impl Call {
             Action::SecretUndelete => "undelete",
             _ => "data",
         };
-        let prefix = self.raw_query().split('&').find_map(|pair| decode(pair.strip_prefix("prefix=")?).ok());
+        let prefix = pairs(self.raw_query())
+            .filter(|(name, _)| *name == "prefix")
+            .find_map(|(_, value)| decode(value).ok());
         let prefix = prefix.filter(|_| {
             folder == "metadata" && self.parameter.is_empty() && self.target().starts_with("/v1/")
         });

@@ -5,6 +5,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
+use hyperion_vault_core::secret_buffer::SecretBuffer;
 use serde::Serialize;
 use zeroize::Zeroizing;
 
@@ -30,13 +31,13 @@ pub fn json<T: Serialize + ?Sized>(status: StatusCode, value: &T) -> Response {
 /// Builds a JSON response that contains secrets. The body is zeroized after it is sent.
 #[must_use]
 pub fn secret_json(status: StatusCode, bytes: Zeroizing<Vec<u8>>) -> Response {
-    build_response(status, JSON, Body::from(Bytes::from_owner(Wiped(bytes))))
+    secret_bytes(status, JSON, bytes)
 }
 
 /// Like [`secret_json`], for any content type.
 #[must_use]
 pub fn secret_bytes(status: StatusCode, content_type: HeaderValue, bytes: Zeroizing<Vec<u8>>) -> Response {
-    build_response(status, content_type, Body::from(Bytes::from_owner(Wiped(bytes))))
+    build_response(status, content_type, Body::from(Bytes::from_owner(SecretBuffer::from(bytes))))
 }
 
 #[must_use]
@@ -66,19 +67,4 @@ fn build_response(status: StatusCode, content_type: HeaderValue, body: Body) -> 
     response.headers_mut().reserve(USUAL_HEADERS);
     response.headers_mut().insert(CONTENT_TYPE, content_type);
     response
-}
-
-struct Wiped(Zeroizing<Vec<u8>>);
-
-impl Drop for Wiped {
-    fn drop(&mut self) {
-        // `Zeroizing` wipes spare capacity in bulk, but elements one by one.
-        self.0.clear();
-    }
-}
-
-impl AsRef<[u8]> for Wiped {
-    fn as_ref(&self) -> &[u8] {
-        &self.0
-    }
 }

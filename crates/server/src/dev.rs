@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use hyperion_vault_app_operations::cluster::HostPort;
+use hyperion_vault_core::host_port::HostPort;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_http::listen::Listen;
 use sha2::{Digest, Sha256};

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app_operations::backup::BackupStore;
-use hyperion_vault_app_operations::cluster::HostPort;
+use hyperion_vault_core::host_port::HostPort;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_http::listen::{Listen, bind};
 use hyperion_vault_http::tls::{ClientAuth, covers};

@@ -1,7 +1,10 @@
 //! Reads and writes `otpauth://totp/ISSUER:ACCOUNT?secret=…`, the format in which authenticator apps receive a key.
+//!
+//! The `url` crate would leave copies of the key in freed memory.
 
+use hyperion_vault_core::urlencoded::{self, NotUtf8};
 use hyperion_vault_engine::EngineError;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use zeroize::Zeroizing;
 
 use crate::generator::Generator;
@@ -46,16 +49,15 @@ impl Generator {
     }
 }
 
-/// Returns the first value of a query parameter, or an empty string.
 fn parameter(query: &str, name: &str) -> Result<Zeroizing<String>, EngineError> {
-    let value = query.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='));
-    decode(&Zeroizing::new(value.unwrap_or_default().replace('+', " ")))
+    urlencoded::value(query, name).map_err(not_utf8)
 }
 
+/// Decodes a part of the label, in which `+` is not a space.
 fn decode(text: &str) -> Result<Zeroizing<String>, EngineError> {
-    let mut bytes = Zeroizing::new(Vec::with_capacity(text.len()));
-    bytes.extend(percent_decode_str(text));
-    let text = str::from_utf8(&bytes)
-        .map_err(|_| EngineError::invalid("the url has an escape that is not UTF-8"))?;
-    Ok(Zeroizing::new(text.to_owned()))
+    urlencoded::decode(&text.replace('+', "%2B")).map_err(not_utf8)
+}
+
+fn not_utf8(_: NotUtf8) -> EngineError {
+    EngineError::invalid("the url has an escape that is not UTF-8")
 }

@@ -2,9 +2,8 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::time::Seconds;
-use hyperion_vault_pipeline::query::parse_number;
+use hyperion_vault_core::urlencoded;
 use hyperion_vault_pipeline::{Call, RequestError};
-use percent_encoding::percent_decode;
 use zeroize::Zeroizing;
 
 const MEDIA_TYPE: &str = "application/x-www-form-urlencoded";
@@ -24,11 +23,10 @@ impl Form {
     /// Parses a request body or query string.
     pub(crate) fn parse(body: &str) -> Result<Form, AppError> {
         let mut fields = Vec::new();
-        for pair in body.split('&').filter(|pair| !pair.is_empty()) {
+        for (name, value) in urlencoded::pairs(body) {
             if fields.len() == FIELDS_MAX {
                 return Err(AppError::Invalid(format!("form exceeds the limit of {FIELDS_MAX} fields")));
             }
-            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             fields.push((decode(name)?.to_string(), decode(value)?));
         }
         Ok(Form(fields))
@@ -52,27 +50,17 @@ impl Form {
         self.0.iter().find(|(field, _)| field == name).map(|(_, value)| value.as_str())
     }
 
-    /// Parses a duration in seconds. A missing or invalid value is zero.
+    /// Parses a duration. A missing or invalid value is zero.
     pub(crate) fn seconds(&self, name: &str) -> Seconds {
-        Seconds::new(parse_number(self.text(name)).unwrap_or(0))
+        hyperion_vault_core::duration::parse_typed(self.text(name)).unwrap_or(Seconds::ZERO)
     }
 }
 
-/// Percent-decodes `text`, converting `+` to a space and CRLF to LF. Browsers submit every newline as CRLF.
+/// Also converts CRLF to LF, because browsers submit every newline as CRLF.
 fn decode(text: &str) -> Result<Zeroizing<String>, AppError> {
-    let mut spaced = Zeroizing::new(Vec::with_capacity(text.len()));
-    spaced.extend(text.bytes().map(|byte| if byte == b'+' { b' ' } else { byte }));
-    let mut decoded = Zeroizing::new(Vec::with_capacity(text.len()));
-    for byte in percent_decode(&spaced) {
-        if byte == b'\n' && decoded.last() == Some(&b'\r') {
-            decoded.pop();
-        }
-        decoded.push(byte);
-    }
-    match std::str::from_utf8(&decoded) {
-        Ok(text) => Ok(Zeroizing::new(text.to_owned())),
-        Err(_) => Err(AppError::Invalid("form field is not valid UTF-8".to_owned())),
-    }
+    let decoded = urlencoded::decode(text)
+        .map_err(|_| AppError::Invalid("form field is not valid UTF-8".to_owned()))?;
+    Ok(Zeroizing::new(Vec::from_iter(decoded.split("\r\n")).join("\n")))
 }
 
 #[cfg(test)]

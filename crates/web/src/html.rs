@@ -4,6 +4,7 @@ use std::fmt;
 
 use askama::filters::Escaper;
 use askama::{FastWritable, NO_VALUES, Template};
+use hyperion_vault_core::secret_buffer::SecretBuffer;
 use zeroize::Zeroizing;
 
 use crate::escape;
@@ -65,13 +66,13 @@ pub(crate) fn render_with_title(title: &str, part: &dyn Markup) -> Result<Html, 
     })
 }
 
-/// Renders twice, first to measure the length. Growing the buffer would leave plaintext in freed memory.
+/// Renders twice, first to measure the length, so that a large page takes no more memory than its size.
 fn render_presized(write: &dyn Fn(&mut dyn fmt::Write) -> askama::Result<()>) -> Result<Html, RenderError> {
     let mut length = Length(0);
     write(&mut LineJoiner::new(&mut length))?;
-    let mut text = FixedBuffer(Zeroizing::new(String::with_capacity(length.0)));
+    let mut text = SecretBuffer::<String>::with_capacity(length.0);
     write(&mut LineJoiner::new(&mut text))?;
-    Ok(Html(text.0))
+    Ok(Html(text.finish()))
 }
 
 struct Length(usize);
@@ -80,34 +81,5 @@ impl fmt::Write for Length {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         self.0 += text.len();
         Ok(())
-    }
-}
-
-/// A buffer that returns an error instead of reallocating.
-struct FixedBuffer(Zeroizing<String>);
-
-impl fmt::Write for FixedBuffer {
-    fn write_str(&mut self, text: &str) -> fmt::Result {
-        if self.0.capacity() - self.0.len() < text.len() {
-            return Err(fmt::Error);
-        }
-        self.0.push_str(text);
-        Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::fmt::Write;
-
-    use super::*;
-
-    #[test]
-    fn fixed_buffer_never_reallocates() {
-        let mut fixed = FixedBuffer(Zeroizing::new(String::with_capacity(4)));
-        let capacity = fixed.0.capacity();
-        fixed.write_str(&"a".repeat(capacity)).unwrap();
-        assert!(fixed.write_str("b").is_err());
-        assert_eq!(fixed.0.capacity(), capacity);
     }
 }

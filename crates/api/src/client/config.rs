@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hyperion_vault_core::server_url::{self, HTTP_SCHEMES};
 use hyperion_vault_outbound::{Client, Route, Settings, Trusted};
 use hyperion_vault_trust::{Identity, PinnedCa, parse_certificates};
 use reqwest::header::HeaderValue;
@@ -81,11 +82,10 @@ impl ClientConfig {
 
 fn parse_address(text: &str) -> Result<String, ConfigError> {
     let address = text.trim().trim_end_matches('/');
-    let host = address.strip_prefix("https://").or(address.strip_prefix("http://"));
-    let is_valid = host.is_some_and(|host| {
-        !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_graphic() && !b"/?#@\\".contains(&byte))
-    });
-    if is_valid { Ok(address.to_owned()) } else { Err(ConfigError::Address(text.to_owned())) }
+    match server_url::parse_origin(address, HTTP_SCHEMES) {
+        Some(_) => Ok(address.to_owned()),
+        None => Err(ConfigError::Address(server_url::without_credentials(text))),
+    }
 }
 
 pub(super) fn authorization(token: &SecretText) -> Result<HeaderValue, ConfigError> {
@@ -98,6 +98,19 @@ pub(super) fn authorization(token: &SecretText) -> Result<HeaderValue, ConfigErr
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn keeps_an_address_as_typed_and_shows_no_password() {
+        for address in ["https://Vault.example:443", "http://[::1]:8200", "http://127.1"] {
+            assert_eq!(parse_address(&format!("{address}/")).unwrap(), address);
+        }
+        for address in
+            ["https://ada:hunter2@a", "ada:hunter2@a", "https://ada:b/hunter2@a", "https://a?hunter2"]
+        {
+            let error = parse_address(address).unwrap_err().to_string();
+            assert!(error.starts_with("invalid address") && !error.contains("hunter2"), "{error}");
+        }
+    }
 
     #[test]
     fn rejects_ca_file_without_certificates() {

@@ -1,6 +1,6 @@
 //! Login and token renewal, using the Vault-compatible API.
 
-use percent_encoding::percent_decode_str;
+use hyperion_vault_core::urlencoded;
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::json;
@@ -104,14 +104,6 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError`], which never contains the credentials.
-    pub async fn log_in(&self, mount: &str, credentials: &Credentials) -> Result<GivenToken, ClientError> {
-        self.begin_login(mount, credentials).await?.into_token()
-    }
-
-    /// Like [`Client::log_in`], for a caller that can supply a second factor.
-    ///
-    /// # Errors
-    /// [`ClientError`].
     pub async fn begin_login(
         &self,
         mount: &str,
@@ -182,31 +174,17 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError`].
-    pub async fn finish_sign_on(
-        &self,
-        sign_on: &SignOn<'_>,
-        callback_query: &str,
-    ) -> Result<GivenToken, ClientError> {
-        self.continue_sign_on(sign_on, callback_query).await?.into_token()
-    }
-
-    /// Like [`Client::finish_sign_on`], for a caller that can supply a second factor.
-    ///
-    /// # Errors
-    /// [`ClientError`].
     pub async fn continue_sign_on(
         &self,
         sign_on: &SignOn<'_>,
         callback_query: &str,
     ) -> Result<LoginStep, ClientError> {
         let value = |name: &str| {
-            let mut pairs = callback_query.split('&');
-            let value = pairs.find_map(|pair| pair.strip_prefix(name)?.strip_prefix('=')).unwrap_or_default();
-            percent_decode_str(&value.replace('+', " ")).decode_utf8_lossy().into_owned()
+            urlencoded::value(callback_query, name).map_err(|_| super::path::invalid(name, "is not UTF-8"))
         };
         let path = Path::sign_on(sign_on.mount, "callback")?.with(&[
-            ("state", &value("state")),
-            ("code", &value("code")),
+            ("state", &value("state")?),
+            ("code", &value("code")?),
             ("client_nonce", sign_on.client_nonce),
         ]);
         let response: LoginResponse =

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use hyperion_vault_core::secret_buffer::SecretBuffer;
 use reqwest::Response;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
@@ -10,7 +11,7 @@ use zeroize::Zeroizing;
 
 use super::{ClientError, error};
 use crate::json;
-use crate::wiped::Wiped;
+use crate::wiped::append;
 
 pub(super) async fn read_json<T: DeserializeOwned>(response: Response) -> Result<T, ClientError> {
     let bytes = read(response).await?;
@@ -36,12 +37,12 @@ pub(super) async fn next_chunk(response: &mut Response) -> Result<Option<Bytes>,
 }
 
 pub(super) async fn read(mut response: Response) -> Result<Zeroizing<Vec<u8>>, ClientError> {
-    let mut buffer = Wiped::default();
+    let mut buffer: SecretBuffer = SecretBuffer::default();
     while let Some(chunk) = next_chunk(&mut response).await? {
         if buffer.len() + chunk.len() > RESPONSE_BYTES_MAX {
             return Err(ClientError::Unreadable);
         }
-        buffer.take(chunk);
+        append(&mut buffer, chunk);
     }
-    Ok(buffer.into_bytes())
+    Ok(buffer.finish())
 }

@@ -10,6 +10,7 @@ use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::notification::{AccessSubscription, Format, ProjectSelection, Subscription};
+use hyperion_vault_core::server_url::{self, HTTP_SCHEMES};
 use hyperion_vault_core::state::Rows;
 use hyperion_vault_core::time::Seconds;
 
@@ -116,10 +117,8 @@ impl NewDestination<'_> {
 /// link.
 fn vault_url(text: &str) -> Result<String, AppError> {
     let url = text.trim().trim_end_matches('/');
-    let host = url.strip_prefix("https://").or(url.strip_prefix("http://")).unwrap_or_default();
-    let is_plain = host.chars().all(|char| char.is_ascii_alphanumeric() || "-._:[]".contains(char));
     require(
-        is_plain && !host.is_empty() && url.len() <= VAULT_URL_BYTES_MAX,
+        server_url::parse_origin(url, HTTP_SCHEMES).is_some() && url.len() <= VAULT_URL_BYTES_MAX,
         "the vault's address must be a URL without a path, such as https://vault.example.com",
     )?;
     Ok(url.to_owned())

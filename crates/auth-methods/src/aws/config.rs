@@ -3,8 +3,9 @@
 use hyperion_vault_auth::Verb::{Read, Write};
 use hyperion_vault_auth::inert::{self, Kind};
 use hyperion_vault_auth::{AuthError, Host, Request, Response, invalid, merged};
-use hyperion_vault_aws::{Region, authority};
+use hyperion_vault_aws::Region;
 use hyperion_vault_core::auth::{ClusterSetting, GuardedBytes, InertFields};
+use hyperion_vault_core::server_url::{self, HTTP_SCHEMES};
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{Inputs, WriteOnly, inputs};
 use minicbor::{Decode, Encode};
@@ -213,7 +214,7 @@ async fn write_client(request: &mut Request<'_>) -> Result<Response, AuthError> 
 fn check_endpoint(name: &'static str, text: &str) -> Result<(), AuthError> {
     if let Some(url) = non_empty(text) {
         checked_url(name, url)?;
-        if url.trim_end_matches('/').split_once("://").map(|(_, rest)| rest) != Some(authority(url)) {
+        if server_url::parse_origin(url.trim_end_matches('/'), HTTP_SCHEMES).is_none() {
             return Err(invalid(name, "must have a host, and no path or query"));
         }
     }

@@ -10,7 +10,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyperion_vault_auth::{AuthError, invalid, required};
 use hyperion_vault_aws::login::{GET_CALLER_IDENTITY, SERVER_ID_HEADER};
-use hyperion_vault_aws::{ALGORITHM, FORM_TYPE, GLOBAL_STS_HOST, Region, Request, authority, form};
+use hyperion_vault_aws::{ALGORITHM, FORM_TYPE, GLOBAL_STS_HOST, Region, Request, authority};
+use hyperion_vault_core::urlencoded;
 use hyperion_vault_engine::fields::Fields;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
@@ -92,7 +93,7 @@ impl StsRequest {
                 let found = parameters(URL, query, &PRESIGNED_PARAMETERS)?;
                 let pairs: Vec<_> =
                     found.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
-                ("GET", Scope::of_query(&found), form(&pairs))
+                ("GET", Scope::of_query(&found), urlencoded::encode(&pairs))
             }
             _ => {
                 return Err(invalid(
@@ -256,7 +257,8 @@ fn header_value(value: Value) -> Option<Zeroizing<String>> {
     }
 }
 
-/// Parses a form that has the action, its version and any of `others`, each once.
+/// Parses a form that has the action, its version and any of `others`, each once. Unlike in other forms, `+` is no
+/// space, and a pair without `=` is an error.
 fn parameters(field: &str, text: &str, others: &[&str]) -> Result<Pairs, AuthError> {
     let wrong = || {
         invalid(field, "must have Action=GetCallerIdentity and Version=2011-06-15, and no other parameters")

@@ -8,6 +8,7 @@ use hyperion_vault_api::text::SecretText;
 use hyperion_vault_auth::{AuthError, Host, SignOn, SignOnCallback, Verified};
 use hyperion_vault_core::auth::{JwtConfig, JwtRole};
 use hyperion_vault_core::time::Seconds;
+use hyperion_vault_core::urlencoded;
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
@@ -15,7 +16,6 @@ use zeroize::Zeroizing;
 use super::claims::{ClaimRefusal, Claims, Subject, has};
 use super::discovery::{ClientAuth, ProviderMetadata};
 use super::issuer_keys::Source;
-use super::parameters::encoded;
 use super::{JwtMethod, account, admit, id_token, jwt_role, redirect, validate_claims};
 use crate::identity_provider::{ProviderError, ProviderRequest};
 use state::{PendingSignOn, Secrets, open_state, seal_state};
@@ -59,7 +59,7 @@ impl JwtMethod {
         let state = seal_state(host, params.client_nonce, &pending)?;
         let secrets = Secrets::of(host, &state)?;
         let scopes = role.scopes.iter().flatten().map(String::as_str).filter(|scope| *scope != OPENID_SCOPE);
-        let query = encoded(&[
+        let query = urlencoded::encode(&[
             ("response_type", "code"),
             ("client_id", &client.id),
             ("redirect_uri", params.redirect_uri),
@@ -200,7 +200,7 @@ impl JwtMethod {
             authorization: secret
                 .filter(|_| auth == ClientAuth::Basic)
                 .map(|secret| basic(&client.id, secret)),
-            form: Some(encoded(&form)),
+            form: Some(urlencoded::encode(&form)),
         };
         self.provider.request(request).await
     }
@@ -263,7 +263,7 @@ fn check_redirect(role: &JwtRole, uri: &str) -> Result<(), AuthError> {
 
 /// Builds a Basic authorization header. The ID and secret are percent-encoded first (RFC 6749, section 2.3.1).
 fn basic(id: &str, secret: &str) -> Zeroizing<String> {
-    let [id, secret] = [id, secret].map(|text| encoded(&[("", text)]));
+    let [id, secret] = [id, secret].map(|text| urlencoded::encode(&[("", text)]));
     let [id, secret] = [&id, &secret].map(|text| text.trim_start_matches('='));
     let joined = Zeroizing::new(format!("{id}:{secret}"));
     let encoded = Zeroizing::new(STANDARD.encode(joined.as_bytes()));

@@ -1,5 +1,7 @@
 //! Usernames, filter templates, distinguished names and server URLs.
 
+use hyperion_vault_core::server_url;
+
 const USERNAME_BYTES_MAX: usize = 128;
 /// Also bounds the depth of a filter, which is parsed recursively.
 const FILTER_PARTS_MAX: usize = 64;
@@ -18,17 +20,7 @@ pub(super) fn is_attribute(name: &str) -> bool {
 }
 
 pub(super) fn is_server_url(url: &str) -> bool {
-    let Some(("ldap" | "ldaps", rest)) = url.split_once("://") else { return false };
-    let rest = rest.strip_suffix('/').unwrap_or(rest);
-    let host =
-        rest.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()).map_or(rest, |(host, _)| host);
-    match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
-        Some(address) => address.parse::<std::net::Ipv6Addr>().is_ok(),
-        None => {
-            !host.is_empty()
-                && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
-        }
-    }
+    server_url::parse_origin(url.strip_suffix('/').unwrap_or(url), &["ldap", "ldaps"]).is_some()
 }
 
 /// Escapes a value for a filter (RFC 4515) or a DN (RFC 4514). Both accept any byte in hexadecimal.

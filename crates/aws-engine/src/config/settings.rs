@@ -1,6 +1,8 @@
 //! The settings of `config/root` other than the key.
 
 use hyperion_vault_aws::{GLOBAL_STS_HOST, Region, authority};
+use hyperion_vault_core::host_port::is_loopback;
+use hyperion_vault_core::server_url::{self, HTTP_SCHEMES};
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{EngineError, FieldKind, Host, Inputs, Span, inputs};
 use serde::{Deserialize, Serialize};
@@ -149,17 +151,13 @@ fn url_of(endpoint: &str) -> Option<String> {
 
 /// Returns a warning if the endpoint is not encrypted.
 fn check_endpoint(field: &str, url: &str) -> Result<Option<String>, EngineError> {
-    let (scheme, host) = url.split_once("://").unwrap_or_default();
-    let is_host = host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.:[]".contains(&byte));
-    if !matches!(scheme, "http" | "https") || host.is_empty() || !is_host || url.len() > ENDPOINT_BYTES_MAX {
+    let Some(url) = server_url::parse_origin(url, HTTP_SCHEMES).filter(|_| url.len() <= ENDPOINT_BYTES_MAX)
+    else {
         return Err(EngineError::Invalid(format!(
             "{field} must be a URL without a path, such as https://HOST"
         )));
-    }
-    let is_loopback = ["localhost", "127.0.0.1", "[::1]"]
-        .iter()
-        .any(|own| host.strip_prefix(own).is_some_and(|port| port.is_empty() || port.starts_with(':')));
-    Ok((scheme == "http" && !is_loopback).then(|| {
+    };
+    Ok((url.scheme() == "http" && !is_loopback(server_url::host(&url))).then(|| {
         format!("{field} does not use HTTPS, so the network can read the credentials that it returns")
     }))
 }

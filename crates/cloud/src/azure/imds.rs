@@ -1,10 +1,10 @@
 //! Gets the token of a managed identity from the instance metadata service.
 
+use hyperion_vault_core::urlencoded::encode;
 use hyperion_vault_outbound::{Reply, is_refusal};
 use reqwest::Method;
 
 use super::{ClientId, Endpoint, Failure, Source};
-use crate::http::encode;
 use crate::{CredentialError, ask, excerpt};
 
 /// The service gives these while it is being updated.

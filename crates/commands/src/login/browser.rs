@@ -7,6 +7,7 @@ use anyhow::{Context, bail};
 use hyperion_vault_api::client::{Client, LoginStep, SignOn};
 use hyperion_vault_core::oauth::OAuthError;
 use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_core::urlencoded;
 use hyperion_vault_platform::OsEntropy;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -94,7 +95,7 @@ pub(super) async fn next_callback(
 /// Returns a query parameter without decoding it.
 pub(super) fn parameter<'a>(address: &'a str, name: &str) -> Option<&'a str> {
     let (_, query) = address.split_once('?')?;
-    query.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
+    urlencoded::pairs(query).find_map(|(found, value)| (found == name).then_some(value))
 }
 
 /// Reads the target of a GET request.

@@ -29,7 +29,8 @@ pub(super) fn read(text: &str) -> Result<Import, ReadError> {
     Ok(collector.finish())
 }
 
-/// For an app, which has no name and a URL such as `android://HASH@com.example/`, this is its package.
+/// For an app, which has no name and a URL such as `android://HASH@com.example/`, this is its package. The `url` crate would
+/// leave a copy of a password in the URL in freed memory.
 fn host(url: &str) -> &str {
     let authority = url.split_once("://").and_then(|(_, rest)| rest.split(['/', '?', '#']).next());
     authority.and_then(|authority| authority.rsplit('@').next()).unwrap_or_default()

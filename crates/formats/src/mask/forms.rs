@@ -46,6 +46,7 @@ fn is_maskable(text: &[u8]) -> bool {
     text.len() >= MASKED_BYTES_MIN && !ORDINARY.iter().any(|word| text.eq_ignore_ascii_case(word.as_bytes()))
 }
 
+/// The `url` crate would encode the password, and leave a copy in freed memory.
 fn url_password(value: &[u8]) -> Option<&[u8]> {
     let (_, rest) = std::str::from_utf8(value).ok()?.split_once("://")?;
     let authority = rest.split(|character: char| character == '/' || character.is_whitespace()).next()?;

@@ -6,6 +6,7 @@ use anyhow::{Context, ensure};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_backup_format::bundle::{BUNDLE_BYTES_MAX, Bundle, BundledFile, is_file_name};
 use hyperion_vault_commands::input::{display_name, read_bytes};
+use hyperion_vault_core::host_port;
 use hyperion_vault_core::text_file;
 use hyperion_vault_server::config::kit::is_portable_listener;
 use hyperion_vault_server::config::read_secret_file;
@@ -68,7 +69,7 @@ pub(super) fn pack(layout: &Layout, node: &Draft) -> anyhow::Result<Bundle> {
 /// Keeps a byte-order mark, because it is part of a cluster secret.
 pub(super) fn content_of(layout: &Layout, node: &Draft, path: &Path) -> anyhow::Result<Zeroizing<String>> {
     let text = node.read(layout, path)?;
-    let mark = "\u{feff}";
+    let mark = text_file::MARK;
     let is_marked = read_secret_file(path).is_ok_and(|bytes| bytes.starts_with(mark.as_bytes()));
     Ok(if is_marked { Zeroizing::new([mark, text.as_str()].concat()) } else { text })
 }
@@ -99,7 +100,7 @@ pub(super) fn move_listeners(bundle: &mut Bundle, host: &str) {
     for (_, value) in
         bundle.settings.iter_mut().filter(|(variable, _)| Sharing::of(variable) == Sharing::Port)
     {
-        if let Some((_, port)) = value.rsplit_once(':').filter(|_| !is_portable_listener(value)) {
+        if let Some(port) = host_port::split(value).1.filter(|_| !is_portable_listener(value)) {
             *value = format!("{host}:{port}");
         }
     }

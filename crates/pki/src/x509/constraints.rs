@@ -150,6 +150,7 @@ fn attributes(name: &[u8]) -> Option<Vec<(String, String)>> {
         .collect()
 }
 
+/// Reads the host as verifiers do, by RFC 3986. The `url` crate would decode and normalize it.
 fn uri_host(uri: &str) -> Option<String> {
     let authority = uri.split_once(':')?.1.strip_prefix("//")?.split(['/', '?', '#']).next()?;
     let host = authority.rsplit('@').next()?.split(':').next()?;

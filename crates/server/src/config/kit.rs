@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf, absolute};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use hmac::{Hmac, KeyInit, Mac};
+use hyperion_vault_core::host_port;
 use hyperion_vault_core::text_file;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -148,7 +149,7 @@ impl KitSettings {
     }
 
     fn conceal(&self, name: &str, content: &str) -> Value {
-        let content = content.trim_start_matches('\u{feff}').trim();
+        let content = text_file::without_mark(content).trim();
         if name == table::TLS_CERT.name {
             return hash(&certified_names(content).unwrap_or_default());
         }
@@ -232,8 +233,8 @@ pub fn is_portable_listener(address: &str) -> bool {
 }
 
 fn listener(address: &str) -> String {
-    let own = address.rsplit_once(':').filter(|_| !is_portable_listener(address));
-    own.map_or_else(|| address.to_owned(), |(_, port)| format!("(one interface):{port}"))
+    let own = host_port::split(address).1.filter(|_| !is_portable_listener(address));
+    own.map_or_else(|| address.to_owned(), |port| format!("(one interface):{port}"))
 }
 
 /// The first name is the vault's. On a node with peers, the others are its own.

@@ -1,8 +1,6 @@
 //! The listen addresses of the API and of the plain HTTP listeners.
 
-use std::net::IpAddr;
-
-use hyperion_vault_app_operations::cluster::HostPort;
+use hyperion_vault_core::host_port::{self, HostPort};
 use hyperion_vault_http::listen::Listen;
 
 use super::environment::Environment;
@@ -43,5 +41,5 @@ fn port_of(listen: &Listen) -> u16 {
 /// Returns whether the address is `localhost` or a loopback IP. Does not resolve names.
 pub(crate) fn is_loopback(listen: &Listen) -> bool {
     let Listen::Address { host, .. } = listen else { return false };
-    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+    host_port::is_loopback(host)
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use hyperion_vault_app_operations::cluster::HostPort;
+use hyperion_vault_core::host_port::{self, HostPort};
 use hyperion_vault_pipeline::Consistency;
 
 use super::environment::Environment;
@@ -60,9 +60,7 @@ impl Node {
 
     /// Returns whether every peer address is `localhost` or a loopback IP. Does not resolve names.
     pub(super) fn is_loopback(&self) -> bool {
-        self.peers.values().all(|peer| {
-            peer.host == "localhost" || peer.host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
-        })
+        self.peers.values().all(|peer| host_port::is_loopback(&peer.host))
     }
 }
 

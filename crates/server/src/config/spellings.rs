@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::path::Path;
 
-use hyperion_vault_app_operations::cluster::HostPort;
+use hyperion_vault_core::host_port::HostPort;
 
 use super::settings_table::{
     ALLOWED_IPS, API_LISTEN, API_PORT, BACKUP_DIR, DATA_DIR, KMS_MODE, READ_AUTH, Setting,

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
 
-use hyperion_vault_app_operations::cluster::HostPort;
+use hyperion_vault_core::host_port::HostPort;
 use hyperion_vault_core::ports::{Clock, Entropy};
 use hyperion_vault_raft::tls::{NodeTls, TlsError, TransportSecurity};
 use hyperion_vault_raft::{NodeConfig, RANDOM_ID_BYTES};

@@ -1,10 +1,10 @@
 //! View model for the Audit page.
 
 use std::borrow::Cow;
-use std::fmt::Write;
 
 use askama::Template;
 use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_core::urlencoded;
 
 use super::Frame;
 use super::frame::{self, Framed, Section};
@@ -221,23 +221,9 @@ impl View for Audit {
 
 /// Builds a query string from the non-empty parameters. Returns `?` if there are none.
 pub(crate) fn query_string(parameters: &[(&str, &str)]) -> String {
-    let mut query = String::from("?");
-    for (name, value) in parameters.iter().filter(|(_, value)| !value.is_empty()) {
-        if !query.ends_with('?') {
-            query.push('&');
-        }
-        query += name;
-        query.push('=');
-        for byte in value.bytes() {
-            if byte.is_ascii_alphanumeric() || b"-_.~/".contains(&byte) {
-                query.push(char::from(byte));
-            } else {
-                // Writing to a `String` cannot fail.
-                let _ = write!(query, "%{byte:02X}");
-            }
-        }
-    }
-    query
+    let given = Vec::from_iter(parameters.iter().copied().filter(|(_, value)| !value.is_empty()));
+    // Slashes keep the names of secrets readable in the address bar.
+    format!("?{}", urlencoded::encode(&given).replace("%2F", "/"))
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use hyperion_vault_core::auth::{
     AuthName, ClusterSetting, FallbackId, GuardedBytes, MethodData, SettingKind,
 };
 use hyperion_vault_core::policy::call::SecretIdSelector;
+use hyperion_vault_core::server_url;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::CallOutcome;
 use hyperion_vault_engine::fields::Fields;
@@ -145,7 +146,7 @@ impl Logins {
 fn source_fields(fields: &Fields<'_>) -> Result<Submission, AuthError> {
     let text = |name| fields.text(name).map(|text| text.filter(|text| !text.is_empty()));
     let address = required(text("address")?, "address")?;
-    if !address.starts_with("https://") || address.contains(['@', '?', '#']) {
+    if server_url::parse(&address, &["https"]).is_none_or(|url| url.query().is_some()) {
         return Err(invalid("address", "must be an https:// URL, because credentials are sent to it"));
     }
     Ok(Submission::default()

@@ -4,9 +4,10 @@ use std::io::{self, IsTerminal};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use clap::{Args, ValueEnum};
 use hyperion_vault_admin::{Admin, PkiSetup};
+use hyperion_vault_core::server_url::{self, Url};
 use hyperion_vault_core::setup::{Question, Style};
 use hyperion_vault_core::shell::ShellCommand;
 use serde_json::json;
@@ -124,9 +125,9 @@ pub(super) fn run(args: &PkiSetupArgs, remote: &Remote) -> anyhow::Result<()> {
 /// forward its port, and a CA's certificate keeps a wrong address for years, so this tries to connect.
 async fn find_listener(admin: &Admin, setup: &PkiSetup<'_>) -> anyhow::Result<Option<String>> {
     let Some(port) = admin.ca_listener_port().await? else { return Ok(None) };
-    let address = format!("{}:{port}", host_of(setup.vault_url));
-    let host = host_of(setup.vault_url).trim_matches(['[', ']']);
-    let resolved = hyperion_vault_dns::resolve(host, port, CONNECT_TIMEOUT).await;
+    let url = Url::parse(setup.vault_url).context("the vault address is not a URL")?;
+    let address = format!("{}:{port}", url.host_str().unwrap_or_default());
+    let resolved = hyperion_vault_dns::resolve(server_url::host(&url), port, CONNECT_TIMEOUT).await;
     if resolved.iter().flatten().any(|socket| TcpStream::connect_timeout(socket, CONNECT_TIMEOUT).is_ok()) {
         return Ok(Some(format!("http://{address}")));
     }
@@ -136,13 +137,6 @@ async fn find_listener(admin: &Admin, setup: &PkiSetup<'_>) -> anyhow::Result<Op
          give the address at which clients reach it with --ca-url"
     );
     Ok(None)
-}
-
-/// Returns the host of a URL. An IPv6 address keeps its brackets.
-fn host_of(url: &str) -> &str {
-    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
-    let authority = rest.split('/').next().unwrap_or(rest);
-    authority.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).map_or(authority, |(host, _)| host)
 }
 
 /// Warns if new certificates name an address that verifiers won't use, or another one than was asked for.
@@ -161,17 +155,5 @@ async fn check_urls(admin: &Admin, setup: &PkiSetup<'_>) {
             "certificates name {base} for CRLs and OCSP, but nginx and OpenSSL fetch only http:// addresses; set \
              VAULT_CA_LISTEN on every node, make that port reachable, and run this command again"
         ));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::host_of;
-
-    #[test]
-    fn finds_the_host_of_a_url() {
-        let urls =
-            ["https://vault.test:8200/", "https://vault.test/a:b", "https://[::1]:8200", "http://[::1]"];
-        assert_eq!(urls.map(host_of), ["vault.test", "vault.test", "[::1]", "[::1]"]);
     }
 }

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
+use hyperion_vault_core::host_port;
 use hyperion_vault_platform::dirs;
 
 use super::openssh::{Settings, quoted};
@@ -116,10 +117,11 @@ impl Jump {
 fn last_hop(route: &str) -> (&str, Vec<OsString>) {
     let (earlier, hop) = route.rsplit_once(',').unwrap_or(("", route));
     let (user, address) = hop.rsplit_once('@').unwrap_or(("", hop));
-    let (host, port) = address.rsplit_once(':').filter(|_| !address.ends_with(']')).unwrap_or((address, ""));
-    let given =
-        [("-J", earlier), ("-l", user), ("-p", port)].into_iter().filter(|(_, value)| !value.is_empty());
-    (host.trim_matches(['[', ']']), given.flat_map(|(option, value)| [option.into(), value.into()]).collect())
+    let (host, port) = host_port::split(address);
+    let given = [("-J", earlier), ("-l", user), ("-p", port.unwrap_or_default())]
+        .into_iter()
+        .filter(|(_, value)| !value.is_empty());
+    (host, given.flat_map(|(option, value)| [option.into(), value.into()]).collect())
 }
 
 #[cfg(test)]

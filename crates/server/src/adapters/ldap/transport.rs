@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use hyperion_vault_core::server_url::host;
 use ldap3::asn1::parse_tag;
 use reqwest::Url;
 use rustls::ClientConfig;
@@ -49,10 +50,6 @@ pub(super) async fn open(url: &str, tls: Option<ClientConfig>) -> io::Result<Box
 pub(super) async fn resolve(url: &Url) -> io::Result<Vec<SocketAddr>> {
     let port = url.port().unwrap_or(if url.scheme() == "ldaps" { 636 } else { 389 });
     Ok(hyperion_vault_dns::resolve_current(host(url), port).await?)
-}
-
-fn host(url: &Url) -> &str {
-    url.host_str().unwrap_or_default().trim_matches(['[', ']'])
 }
 
 fn extended_result(message: &[u8]) -> Option<Vec<u8>> {

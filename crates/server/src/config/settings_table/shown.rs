@@ -1,8 +1,8 @@
 //! Which values may be printed. A variable that is not known to be harmless may be a credential.
 
-use super::{Setting, TABLE};
+use hyperion_vault_core::server_url::{self, HIDDEN};
 
-const HIDDEN: &str = "(hidden)";
+use super::{Setting, TABLE};
 
 /// The variables of libraries that hold no credential, except inside a URL.
 const HARMLESS: [&str; 24] = [
@@ -72,25 +72,9 @@ pub(in crate::config) fn without_credentials(value: &str) -> String {
         // A connection string of Azure, or a SAS token that is not a URL's query.
         HIDDEN.to_owned()
     } else if has_password || value.contains("://") || upper.contains("SIG=") {
-        url_without_credentials(value)
+        server_url::without_credentials(value)
     } else {
         value.to_owned()
-    }
-}
-
-/// The URL may be invalid, as it is with an unescaped `/`, `?` or `@` in the password.
-fn url_without_credentials(url: &str) -> String {
-    let parts = url.split_once("://").filter(|(scheme, _)| scheme.chars().all(char::is_alphanumeric));
-    let scheme = parts.map(|(scheme, _)| format!("{scheme}://")).unwrap_or_default();
-    let rest = parts.map_or(url, |(_, rest)| rest);
-    let (place, query) = match rest.split_once(['?', '#']) {
-        Some((_, query)) if query.contains('@') => return format!("{scheme}{HIDDEN}"),
-        Some((place, _)) => (place, format!("?{HIDDEN}")),
-        None => (rest, String::new()),
-    };
-    match place.rsplit_once('@') {
-        Some((_, host)) => format!("{scheme}{HIDDEN}@{host}{query}"),
-        None => format!("{scheme}{place}{query}"),
     }
 }
 

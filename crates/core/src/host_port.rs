@@ -1,6 +1,7 @@
-//! An unresolved `host:port` address.
+//! Unresolved `host:port` addresses.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::str::FromStr;
 
 /// A host (a name or an address, IPv6 without its brackets) and a port.
@@ -27,12 +28,10 @@ impl FromStr for HostPort {
     type Err = HostPortError;
 
     fn from_str(text: &str) -> Result<HostPort, HostPortError> {
-        let (host, port) = text.rsplit_once(':').ok_or(HostPortError::NoPort)?;
-        let bracketed = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
-        if bracketed.is_none() && host.contains(':') {
-            return Err(HostPortError::NoBrackets);
-        }
-        let host = bracketed.unwrap_or(host);
+        let (host, port) = split(text);
+        let is_bare_ipv6 = host.contains(':') && !text.starts_with('[');
+        let port =
+            port.ok_or(if is_bare_ipv6 { HostPortError::NoBrackets } else { HostPortError::NoPort })?;
         if host.is_empty() || host.contains(char::is_whitespace) {
             return Err(HostPortError::NoHost);
         }
@@ -53,6 +52,24 @@ impl fmt::Display for HostPort {
     }
 }
 
+/// Splits `host[:port]` without validating either. An IPv6 address loses its brackets, and without them has no port.
+#[must_use]
+pub fn split(text: &str) -> (&str, Option<&str>) {
+    let is_host = |host: &str| !host.contains(':') || (host.starts_with('[') && host.ends_with(']'));
+    let (host, port) = match text.rsplit_once(':') {
+        Some((host, port)) if is_host(host) => (host, Some(port)),
+        _ => (text, None),
+    };
+    (host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host), port)
+}
+
+/// Whether the host is `localhost` or a loopback address, without brackets. Resolves no names.
+#[must_use]
+pub fn is_loopback(host: &str) -> bool {
+    host.eq_ignore_ascii_case("localhost")
+        || host.parse::<IpAddr>().is_ok_and(|address| address.to_canonical().is_loopback())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -68,6 +85,18 @@ mod tests {
             assert_eq!((parsed.host.as_str(), parsed.port), (host, port));
             assert_eq!(parsed.to_string(), text);
         }
+    }
+
+    #[test]
+    fn the_port_is_optional_in_a_split() {
+        assert_eq!(["a", "[::1]", "::1"].map(split), [("a", None), ("::1", None), ("::1", None)]);
+        assert_eq!(["a:", "[::1]:80"].map(split), [("a", Some("")), ("::1", Some("80"))]);
+    }
+
+    #[test]
+    fn listening_on_every_interface_is_not_loopback() {
+        assert_eq!(["LocalHost", "127.8.0.1", "::1", "::ffff:127.0.0.1"].map(is_loopback), [true; 4]);
+        assert_eq!(["0.0.0.0", "::", "localhost.example", "127.0.0.1.example"].map(is_loopback), [false; 4]);
     }
 
     #[test]
