@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::layers::EffectiveAccess;
-use crate::owners::ProjectAccess;
+use crate::owners::{ProjectCredential, ProjectMember};
 use crate::text::SecretText;
 
 /// A person, machine, group, login role, token, role or policy.
@@ -17,6 +17,12 @@ pub struct SubjectInfo {
     pub name: String,
     pub description: String,
     pub disabled: bool,
+    /// Whether the person was invited, and has not chosen a password.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub invited: bool,
+    /// Whether their login needs a second factor that they have not enrolled.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub not_enrolled: bool,
     pub roles: Vec<String>,
     /// Includes those of its groups, but not `default`.
     pub policies: Vec<String>,
@@ -24,20 +30,11 @@ pub struct SubjectInfo {
 
 /// `GET /v1/admin/people` and `GET /v1/admin/access/holders`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SubjectList {
     pub subjects: Vec<SubjectInfo>,
     /// Whether the vault has too many entities or service tokens to examine all of them.
     pub partial: bool,
-}
-
-/// A list of subjects, with what a reader needs to know about some of them.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct SubjectListing {
-    #[serde(flatten)]
-    pub list: SubjectList,
     /// For each person whose `name` has an ID from their provider, the name that colleagues know. Requests accept both.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub known_as: BTreeMap<String, String>,
@@ -47,21 +44,12 @@ pub struct SubjectListing {
     /// By a subject's name, each role that it has only for a time, with its end, its reason and who gave it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub temporary: BTreeMap<String, BTreeMap<String, String>>,
+    /// By a subject's name, the projects that it owns, directly or through a group.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub owned_projects: BTreeMap<String, Vec<String>>,
     /// For each login of a person who has several among these, the first of them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub linked: BTreeMap<String, String>,
-}
-
-impl From<SubjectList> for SubjectListing {
-    fn from(list: SubjectList) -> SubjectListing {
-        SubjectListing {
-            list,
-            known_as: BTreeMap::new(),
-            old_tokens: BTreeMap::new(),
-            temporary: BTreeMap::new(),
-            linked: BTreeMap::new(),
-        }
-    }
 }
 
 /// `GET /v1/admin/access`.
@@ -71,19 +59,9 @@ pub struct AccessReport {
     pub findings: Vec<AccessFinding>,
     /// As in [`SubjectList`].
     pub partial: bool,
-}
-
-/// An access report, and how its question was understood.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct AccessAnswer {
-    #[serde(flatten)]
-    pub report: AccessReport,
-    /// The full path that the findings are about. `null` from older servers.
-    pub path: Option<String>,
+    /// The full path that the findings are about.
+    pub path: String,
     /// Names other things that the path could mean.
-    #[serde(default)]
     pub warnings: Vec<String>,
     /// For each person whose `name` has an ID from their provider, the name that colleagues know.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -91,18 +69,6 @@ pub struct AccessAnswer {
     /// For each login of a person who has several among these, the first of them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub linked: BTreeMap<String, String>,
-}
-
-impl From<AccessReport> for AccessAnswer {
-    fn from(report: AccessReport) -> AccessAnswer {
-        AccessAnswer {
-            report,
-            path: None,
-            warnings: Vec::new(),
-            known_as: BTreeMap::new(),
-            linked: BTreeMap::new(),
-        }
-    }
 }
 
 impl AccessFinding {
@@ -131,22 +97,42 @@ pub struct AccessReason {
     pub text: String,
 }
 
-/// Who has access to a project, with the names to show.
+/// `GET /v1/admin/projects/{name}/access`: who has access to a project, with the names to show.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct ProjectAccessListing {
-    #[serde(flatten)]
-    pub access: ProjectAccess,
+pub struct ProjectAccess {
+    /// Who has the roles of the environments. Other roles and policies may give access too.
+    pub members: Vec<ProjectMember>,
+    pub credentials: Vec<ProjectCredential>,
     /// For each person whose `name` has an ID from their provider, the name that colleagues know.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub known_as: BTreeMap<String, String>,
-    /// Everyone but admins who has access by any means. A group stands for its members.
+    /// Everyone but admins who has access by any means. A group stands for its members, but whoever is listed for access
+    /// of their own, or as an owner, is also listed for that of their groups.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effective: Vec<EffectiveAccess>,
+    /// The owners, and the subjects in `effective`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub holders: Vec<AccessHolder>,
     /// Whether every allowed address can read the environments without a token.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub tokenless_reads: bool,
+}
+
+/// Someone who owns a project, or has access to it.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccessHolder {
+    pub kind: String,
+    pub name: String,
+    /// The ID of the entity or identity group, if there is one.
+    pub id: Option<String>,
+    /// `active`, `disabled`, or `invited` for a person who has not chosen a password.
+    pub state: String,
+    /// Set for a group. It includes the members of its subgroups. A provider's group has only those who have logged in.
+    pub member_count: Option<usize>,
+    /// The first 20 members of a group. Only admins get their names.
+    pub members: Vec<String>,
 }
 
 /// `POST /v1/admin/people/disable`, `enable` and `offboard`.
@@ -156,32 +142,6 @@ pub struct ProjectAccessListing {
 pub struct PersonRequest {
     /// `METHOD/NAME`, or a name that only one person has.
     pub name: String,
-}
-
-/// The result of `POST /v1/admin/people/offboard`.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OffboardingReport {
-    pub name: String,
-    pub revoked_tokens: u64,
-    /// The secrets that the person read or wrote and that still have a value that they saw.
-    pub secrets: Vec<KnownSecretInfo>,
-    /// The names and accessors of valid tokens that the person created, and that are independent of their login.
-    pub remaining_tokens: Vec<String>,
-    /// The nodes that did not report their latest requests.
-    pub unreachable_nodes: Vec<u64>,
-    /// Whether the list is incomplete for another reason.
-    pub partial: bool,
-}
-
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KnownSecretInfo {
-    pub mount: String,
-    pub name: String,
-    pub last_seen_at: String,
-    /// Whether the secret has since been moved or deleted.
-    pub missing: bool,
 }
 
 /// `POST /v1/admin/setup/{provider}`.
@@ -220,23 +180,7 @@ pub struct ShareInfo {
     pub created_by: String,
     pub created_at: String,
     pub expires_at: String,
-}
-
-/// An unopened share, with the secret that it holds.
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct ListedShare {
-    #[serde(flatten)]
-    pub share: ShareInfo,
     /// The full path that the secret had when it was shared. Absent for any other value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
-}
-
-impl ListedShare {
-    #[must_use]
-    pub fn new(share: ShareInfo, secret: Option<String>) -> ListedShare {
-        ListedShare { share, secret }
-    }
 }

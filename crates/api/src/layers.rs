@@ -110,9 +110,8 @@ pub struct EnvironmentRecord {
     pub expand: bool,
     pub mask: bool,
     /// Whether its variables are those of the map `PROJECT/NAME`, even if that is missing, and not of the secrets below it.
-    /// Older servers don't tell.
     pub has_map: bool,
-    /// Whether the project or any of its environments had another name. Older servers don't tell.
+    /// Whether the project or any of its environments had another name.
     pub has_renames: bool,
 }
 
@@ -128,4 +127,7 @@ pub struct EffectiveAccess {
     pub level: String,
     /// The reasons other than a lasting grant of the environment, such as `layer of shop/prod`.
     pub through: Vec<String>,
+    /// Set if only temporary grants give this level.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ends_at: Option<String>,
 }

@@ -58,6 +58,8 @@ pub struct ProjectOwner {
     pub kind: String,
     pub id: String,
     pub name: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disabled: bool,
 }
 
 /// `PUT /v1/admin/projects/{name}`. Creates the project if necessary, and adds environments. It overwrites nothing.

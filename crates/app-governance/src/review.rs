@@ -16,6 +16,7 @@ mod focus;
 pub(crate) mod kept;
 pub(crate) mod layers;
 mod namesakes;
+mod overview;
 mod owner_names;
 mod ownership;
 mod pages;
@@ -42,16 +43,20 @@ use hyperion_vault_core::policy::ReviewPermit;
 use crate::record::AccessRecord;
 use answer::{Answer, QuestionContext, note};
 pub use directory::{Directory, Scope};
-pub use effective::Effective;
-use focus::Focus;
+pub use effective::{Effective, Holder};
+use focus::{Focus, Kinds};
+pub use overview::{AccessToProject, Overview};
+pub(crate) use ownership::environment_of;
 pub use question::{FixedRoutes, Question, Questions, RouteRule};
 pub use reasons::{Reason, Verdict};
 pub(crate) use requests::ControlledUsers;
 pub use resolve::NamedLogin;
 pub(crate) use resolve::{NameScope, only};
-use routes::{Records, linked_by_entity};
+pub use routes::{GroupMembers, Members};
+use routes::{LinkedLogins, Records};
 use subject::Rights;
 pub use subject::{Grant, Subject, SubjectKind};
+pub use temporary::terms;
 pub use tokenless::ProtectionChange;
 
 /// The decision for one subject.
@@ -115,7 +120,10 @@ impl AccessReview {
         let grants = person.grants();
         let is_held =
             move |it: &Subject| grants.iter().any(|own| own.kind() == it.kind && own.name() == it.name);
-        self.blocking(move |review| review.load_people(Scope::Everything, &name, &is_held)).await
+        self.blocking(move |review| {
+            review.load_by_name(Scope::Everything, &name, Kinds::PeopleAndGrants, &is_held)
+        })
+        .await
     }
 
     /// Decides the question for the subjects named `who` (see [`Subject::is_named`]). It also looks the name up in LDAP
@@ -217,29 +225,20 @@ impl AccessReview {
             let granting = review.projects_of(&question)?;
             let context = QuestionContext { question: &question, projects: &granting, granting: &granting };
             let concerned = review.concerned(&[&question])?;
-            let subject_can_self_grant =
-                |subject: &Subject| granting.iter().any(|project| subject.can_self_grant(project));
-            let may_have_access = |subject: &Subject, rights: &Rights| {
-                let can_self_grant = granting.iter().any(|project| rights.can_self_grant(project));
-                Ok(concerned.has_rights(rights) || subject_can_self_grant(subject) || can_self_grant)
-            };
+            let can_self_grant = |rights: &Rights| granting.iter().any(|it| rights.can_self_grant(it));
+            let may_have_access =
+                |_: &Subject, rights: &Rights| Ok(concerned.has_rights(rights) || can_self_grant(rights));
             let Directory { subjects, is_partial, .. } =
                 review.load_for(scope, Focus::rights(&may_have_access))?;
-            let by_entity = linked_by_entity(&subjects);
+            let logins = LinkedLogins::among(&subjects);
             let mut findings = Vec::from_iter(reasons::tokenless_reader(&question));
             for subject in &subjects {
-                let same = subject
-                    .id
-                    .filter(|_| subject.kind == SubjectKind::Person)
-                    .and_then(|id| by_entity.get(&id));
-                let linked = Vec::from_iter(
-                    same.into_iter().flatten().copied().filter(|it| it.method != subject.method),
-                );
+                let linked = logins.linked_to(subject);
                 // Decide first, because explaining a denial takes far longer than finding it.
                 let mut is_listed = false;
                 for login in [subject].into_iter().chain(linked.iter().copied()) {
                     is_listed = is_listed
-                        || subject_can_self_grant(login)
+                        || login.rights.iter().any(can_self_grant)
                         || (concerned.has_subject(login) && review.allowing(login, &question)?.is_some());
                 }
                 if is_listed {

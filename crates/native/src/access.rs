@@ -3,13 +3,11 @@
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
-use hyperion_vault_api::access::{
-    AccessAnswer, AccessFinding, AccessReason, AccessReport, SubjectInfo, SubjectList, SubjectListing,
-};
+use hyperion_vault_api::access::{AccessFinding, AccessReason, AccessReport, SubjectInfo, SubjectList};
 use hyperion_vault_api::protection::{ProtectionPlan, ProtectionRequest};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::review::{
-    AccessReview, Directory, Finding, Grant, ProtectionChange, Scope, Subject, SubjectKind,
+    AccessReview, Directory, Finding, Grant, ProtectionChange, Scope, Subject, SubjectKind, terms,
 };
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy_name::PolicyName;
@@ -30,13 +28,16 @@ pub(crate) async fn review(review: &AccessReview, call: &mut Call) -> HandlerRes
         Some(who) => review.check(permit, &who, question).await?,
         None => review.who_can(permit, question, Scope::Everything).await?,
     };
-    let report =
-        AccessReport { findings: found.findings.iter().map(finding).collect(), partial: found.is_partial };
-    let mut answer = AccessAnswer::from(report);
-    (answer.path, answer.warnings) = (Some(path), warnings);
-    answer.known_as = known_names(found.findings.iter().map(|finding| &finding.subject));
-    answer.linked = linked_logins(found.findings.iter().map(|finding| &finding.subject));
-    Ok(respond::json(StatusCode::OK, &answer))
+    let subjects = || found.findings.iter().map(|finding| &finding.subject);
+    let report = AccessReport {
+        findings: found.findings.iter().map(finding).collect(),
+        partial: found.is_partial,
+        path,
+        warnings,
+        known_as: known_names(subjects()),
+        linked: linked_logins(subjects()),
+    };
+    Ok(respond::json(StatusCode::OK, &report))
 }
 
 pub(crate) async fn plan_protection(review: &AccessReview, call: &mut Call) -> HandlerResult {
@@ -74,15 +75,18 @@ pub(crate) async fn groups(review: &AccessReview, call: &mut Call) -> HandlerRes
     Ok(respond::json(StatusCode::OK, &subject_list(&directory)))
 }
 
-pub(crate) fn subject_list(directory: &Directory) -> SubjectListing {
-    let subjects = directory.subjects.iter().map(subject_info).collect();
-    let mut listing = SubjectListing::from(SubjectList { subjects, partial: directory.is_partial });
-    listing.known_as = known_names(directory.subjects.iter());
-    listing.linked = linked_logins(directory.subjects.iter());
-    let temporary =
-        directory.subjects.iter().map(|subject| (subject.name.clone(), subject.temporary_roles()));
-    listing.temporary = temporary.filter(|(_, roles)| !roles.is_empty()).collect();
+pub(crate) fn subject_list(directory: &Directory) -> SubjectList {
+    let mut listing = SubjectList {
+        subjects: directory.subjects.iter().map(subject_info).collect(),
+        partial: directory.is_partial,
+        known_as: known_names(directory.subjects.iter()),
+        linked: linked_logins(directory.subjects.iter()),
+        ..SubjectList::default()
+    };
     for subject in &directory.subjects {
+        for (role, grant) in subject.temporary_roles() {
+            listing.temporary.entry(subject.name.clone()).or_default().insert(role.to_string(), terms(grant));
+        }
         let earlier = subject.earlier_grants();
         let names = earlier.iter().map(|grant| format!("{}:{}", grant.kind().as_str(), grant.name()));
         listing.old_tokens.extend((!earlier.is_empty()).then(|| (subject.name.clone(), names.collect())));
@@ -117,6 +121,8 @@ fn subject_info(subject: &Subject) -> SubjectInfo {
         name: subject.name.clone(),
         description: subject.description.clone(),
         disabled: subject.is_disabled(),
+        invited: subject.is_invited,
+        not_enrolled: subject.lacks_second_factor,
         roles: names(SubjectKind::Role),
         policies: names(SubjectKind::Policy),
     }

@@ -1,21 +1,19 @@
 //! Handlers for the access to a project, and for what its owners may see.
 
 use axum::http::StatusCode;
-use hyperion_vault_api::access::{ProjectAccessListing, SetupReport};
+use hyperion_vault_api::access::{AccessHolder, ProjectAccess, SetupReport};
 use hyperion_vault_api::layers::EffectiveAccess;
 use hyperion_vault_api::owners::{
-    ProjectAccess, ProjectCredential, ProjectLoginRequest, ProjectMember, ProjectTokenRequest,
-    RevokeCredentialRequest, SetAccessRequest,
+    ProjectCredential, ProjectLoginRequest, ProjectMember, ProjectTokenRequest, RevokeCredentialRequest,
+    SetAccessRequest,
 };
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_api::tokens::IssuedToken;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app_governance::owners::{
-    Grantee, ListedCredential, Member, NewCredential, Owners, ProjectToken,
-};
+use hyperion_vault_app_governance::owners::{Grantee, ListedCredential, NewCredential, Owners, ProjectToken};
 use hyperion_vault_app_governance::people::People;
-use hyperion_vault_app_governance::review::Effective;
+use hyperion_vault_app_governance::review::{Effective, Holder};
 use hyperion_vault_app_governance::setup::{Provider, SetupResult};
 use hyperion_vault_app_operations::audit::trails::AuditTrails;
 use hyperion_vault_app_operations::problems::Problems;
@@ -30,22 +28,48 @@ use crate::HandlerResult;
 pub(crate) async fn access(owners: &Owners, call: &mut Call) -> HandlerResult {
     let permit = permit(owners, call)?;
     call.no_query()?;
-    let found = owners.access(&permit).await?;
-    let mut body = ProjectAccessListing::default();
-    let known = found.members.iter().filter_map(|own| Some((own.name.clone(), own.known_as.clone()?)));
-    body.known_as = known.collect();
-    body.tokenless_reads = call.reads_without_token() && permit.caller().mount.is_built_in();
-    for found in owners.effective_access(&permit).await? {
-        let Effective { kind, name, known_as, environment, level, through } = found;
-        body.known_as.extend(known_as.map(|known| (name.clone(), known)));
-        let [kind, level] = [kind, level].map(str::to_owned);
-        body.effective.push(EffectiveAccess { kind, name, environment, level, through });
-    }
-    body.access = ProjectAccess {
-        members: found.members.into_iter().map(member).collect(),
-        credentials: found.credentials.into_iter().map(credential).collect(),
+    let mut body = ProjectAccess {
+        tokenless_reads: call.reads_without_token() && permit.caller().mount.is_built_in(),
+        credentials: owners.credentials(&permit).await?.into_iter().map(credential).collect(),
+        ..ProjectAccess::default()
     };
+    for holder in owners.holders(&permit).await? {
+        add_holder(&mut body, holder);
+    }
     Ok(respond::json(StatusCode::OK, &body))
+}
+
+fn add_holder(body: &mut ProjectAccess, holder: Holder) {
+    let Holder { kind, name, known_as, id, inactivity, members, is_changeable, access } = holder;
+    let is_member = is_changeable || body.credentials.iter().all(|own| own.full_name != name);
+    for Effective { environment, level, ends_at, granted, through, .. } in access {
+        if let Some(level) = granted.filter(|_| is_member) {
+            body.members.push(ProjectMember {
+                kind: kind.to_owned(),
+                name: name.clone(),
+                environment: environment.clone(),
+                level: level.to_owned(),
+                removable: is_changeable,
+            });
+        }
+        body.effective.push(EffectiveAccess {
+            kind: kind.to_owned(),
+            name: name.clone(),
+            environment,
+            level: level.to_owned(),
+            through,
+            ends_at: ends_at.map(rfc3339),
+        });
+    }
+    body.known_as.extend(known_as.map(|known| (name.clone(), known)));
+    body.holders.push(AccessHolder {
+        kind: kind.to_owned(),
+        name,
+        id: id.map(|id| id.to_string()),
+        state: inactivity.unwrap_or("active").to_owned(),
+        member_count: members.as_ref().map(|members| members.count),
+        members: members.map(|members| members.names).unwrap_or_default(),
+    });
 }
 
 pub(crate) async fn set_access(owners: &Owners, call: &mut Call) -> HandlerResult {
@@ -120,16 +144,6 @@ pub(crate) async fn problems(owners: &Owners, problems: &Problems, call: &mut Ca
 pub(crate) fn permit(owners: &Owners, call: &mut Call) -> Result<ProjectPermit, RequestError> {
     let caller = call.principal()?;
     Ok(owners.authorize(&caller, &call.parameter)?)
-}
-
-fn member(Member { kind, name, environment, level, is_removable, .. }: Member) -> ProjectMember {
-    ProjectMember {
-        kind: kind.to_owned(),
-        name,
-        environment,
-        level: level.to_owned(),
-        removable: is_removable,
-    }
 }
 
 fn credential(listed: ListedCredential) -> ProjectCredential {

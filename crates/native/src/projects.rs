@@ -220,6 +220,7 @@ pub(crate) fn info(project: ProjectSummary) -> ProjectInfo {
         kind: if owner.kind == IdentityKind::Group { "group" } else { "person" }.to_owned(),
         id: owner.id.to_string(),
         name: owner.name,
+        disabled: owner.is_disabled,
     });
     ProjectInfo {
         name: project.name,

@@ -118,8 +118,12 @@ impl HandlerError {
 }
 
 pub(crate) fn denial(denied: &Denied, advice: Option<&str>) -> String {
-    let reason = denied.to_string().replacen("the token needs", "you need", 1);
-    let reason = sentence(reason.trim_start_matches("permission denied: "));
+    let reason = match denied {
+        Denied::Missing { permission, path, .. } => sentence(&format!("you need {permission} on {path}")),
+        Denied::NotAdmin => "You need an admin role.".to_owned(),
+        Denied::NotReviewer => "You need an admin role, or read on /sys/review.".to_owned(),
+        other => sentence(&other.to_string()),
+    };
     match advice {
         Some(advice) => format!("{reason} {}", sentence(advice)),
         None => format!("{reason} Contact your administrator for access."),

@@ -24,6 +24,12 @@ pub(crate) fn highlight<T: AsRef<str>, Q: AsRef<str>>(
     Ok(Safe(Highlighted(text, query)))
 }
 
+/// Shows a message of the server, with what it quotes in backticks as code. Not for text that a user wrote.
+#[askama::filter_fn]
+pub(crate) fn message<T: AsRef<str>>(text: T, _: &dyn Values) -> askama::Result<Safe<Message<T>>> {
+    Ok(Safe(Message(text)))
+}
+
 /// Escapes form values and copyable text losslessly. See [`escape::Exact`].
 #[askama::filter_fn]
 pub(crate) fn exact<T: AsRef<str>>(text: T, _: &dyn Values) -> askama::Result<Safe<Lossless<T>>> {
@@ -72,6 +78,41 @@ impl<T: AsRef<str>, Q: AsRef<str>> fmt::Display for Highlighted<T, Q> {
     }
 }
 
+pub(crate) struct Message<T>(T);
+
+impl<T: AsRef<str>> fmt::Display for Message<T> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut rest = self.0.as_ref();
+        while let Some((before, code, after)) = split_at_code(rest) {
+            escape::Html.write_escaped_str(&mut *out, before)?;
+            out.write_str(r#"<code translate="no">"#)?;
+            escape::Html.write_escaped_str(&mut *out, code)?;
+            out.write_str("</code>")?;
+            rest = after;
+        }
+        escape::Html.write_escaped_str(out, rest)
+    }
+}
+
+/// Splits a message around its first span of code. Backticks inside a word or in double quotes are not markup, because
+/// that is where a message repeats a user's text.
+fn split_at_code(text: &str) -> Option<(&str, &str, &str)> {
+    let mut is_quoted = false;
+    let mut previous = ' ';
+    let (start, _) = text.char_indices().find(|&(_, letter)| {
+        let starts_code = letter == '`' && !is_quoted && matches!(previous, ' ' | '(');
+        is_quoted ^= letter == '"' && previous != '\\';
+        previous = letter;
+        starts_code
+    })?;
+    let (before, rest) = text.split_at_checked(start)?;
+    let rest = rest.strip_prefix('`')?;
+    rest.match_indices('`').find_map(|(end, _)| {
+        let after = rest.get(end + 1..)?;
+        (!after.starts_with(char::is_alphanumeric)).then_some((before, rest.get(..end)?, after))
+    })
+}
+
 pub(crate) struct Lossless<T>(T);
 
 impl<T: AsRef<str>> fmt::Display for Lossless<T> {
@@ -113,6 +154,19 @@ mod tests {
             Wrapped("a_<b>_a_very_very_long_one").to_string(),
             "a_<wbr/>&#60;b&#62;_a_<wbr/>very_<wbr/>very_<wbr/>long_one"
         );
+    }
+
+    #[test]
+    fn message_marks_up_only_its_own_code() {
+        let shown = |text: &str| Message(text).to_string().replace(r#" translate="no""#, "");
+        assert_eq!(shown("run `a <b>`, or `c`."), "run <code>a &#60;b&#62;</code>, or <code>c</code>.");
+        assert_eq!(
+            shown(r#"no "a `b`"; use `c 'd`e'`"#),
+            "no &#34;a `b`&#34;; use <code>c &#39;d`e&#39;</code>"
+        );
+        for text in ["a`b and c`d", "one ` only", "`", "ü `é"] {
+            assert_eq!(shown(text), text);
+        }
     }
 
     #[test]

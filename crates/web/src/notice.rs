@@ -5,7 +5,6 @@
 
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-use crate::display;
 use crate::response::secret_url;
 use crate::view::{Toast, Undo};
 
@@ -51,6 +50,7 @@ notice_kinds! {
     Disabled "disabled" "disabled",
     Enabled "enabled" "enabled",
     Revoked "revoked" "revoked",
+    Ended "ended" "ended",
     Unlocked "let-in" "unlocked",
     /// A node was added to the cluster.
     Added "added" "added",
@@ -103,7 +103,6 @@ impl Notice {
 
     fn toast(&self, mount: &str) -> Toast {
         let word = NoticeKind::ALL.iter().find(|(done, ..)| *done == self.done).map_or("", |(.., word)| word);
-        let name = display::folder_and_name(&self.name).1;
         let field = match self.done {
             NoticeKind::Deleted => Some("undelete"),
             NoticeKind::RolledBack => Some("rollback"),
@@ -116,7 +115,7 @@ impl Notice {
             address: secret_url(mount, &self.name),
             fields: [(field.to_owned(), self.undo.clone())].into_iter().chain(seen).collect(),
         });
-        Toast { text: format!("{name} {word}").trim().to_owned(), undo }
+        Toast { text: format!("{} {word}", self.name).trim().to_owned(), undo }
     }
 }
 
@@ -136,7 +135,7 @@ mod tests {
         let cookie = notice.cookie("secret", true);
         let value = cookie.strip_prefix("vault_notice=").unwrap().split(';').next().unwrap();
         let toast = Notice::parse_toast(value.as_bytes()).unwrap();
-        assert_eq!(toast.text, "a;b=ü deleted");
+        assert_eq!(toast.text, "shop/a;b=ü deleted");
         assert_eq!(toast.undo.unwrap().address, "/ui/secrets/shop/a;b=%C3%BC");
     }
 

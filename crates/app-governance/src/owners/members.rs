@@ -25,23 +25,7 @@ use super::announcement::LastingChange;
 use super::requests::close_covered;
 use super::temporary::end_grants;
 use super::{ListedCredential, Owners, audited_levels, caller_name, parse_level};
-use crate::review::{Directory, Effective, Grant, Subject, SubjectKind};
-
-pub struct Access {
-    pub members: Vec<Member>,
-    pub credentials: Vec<ListedCredential>,
-}
-
-/// A direct holder of an environment's role.
-pub struct Member {
-    pub kind: &'static str,
-    pub name: String,
-    /// See [`Subject::known_as`].
-    pub known_as: Option<String>,
-    pub environment: String,
-    pub level: &'static str,
-    pub is_removable: bool,
-}
+use crate::review::{Directory, Grant, Holder, Subject, SubjectKind, environment_of};
 
 /// The name of a person or group.
 pub struct Grantee {
@@ -58,34 +42,15 @@ impl Grantee {
 }
 
 impl Owners {
-    pub async fn access(&self, permit: &ProjectPermit) -> Result<Access, AppError> {
+    /// Lists the project's own tokens and CI logins.
+    pub async fn credentials(&self, permit: &ProjectPermit) -> Result<Vec<ListedCredential>, AppError> {
         let project = self.projects.record(&self.replica.view(), permit)?;
-        let directory = self.directory(permit, &project).await?;
-        let credentials = self.list_credentials(&project, &directory.subjects)?;
-        let mut members = Vec::new();
-        for subject in &directory.subjects {
-            let is_removable = matches!(subject.kind, SubjectKind::Person | SubjectKind::Group);
-            let is_own = !is_removable && credentials.iter().any(|own| own.full_name == subject.name);
-            if is_own || subject.kind == SubjectKind::Role {
-                continue;
-            }
-            let levels = subject.direct_roles().into_iter().filter_map(|role| level_of(&project, role));
-            members.extend(levels.map(|(environment, level)| Member {
-                kind: subject.kind.as_str(),
-                name: subject.name.clone(),
-                known_as: subject.known_as.clone(),
-                environment,
-                level,
-                is_removable,
-            }));
-        }
-        Ok(Access { members, credentials })
+        self.list_credentials(&project, &self.directory(permit, &project).await?.subjects)
     }
 
-    /// Lists everyone but admins who has access to an environment, by any role or policy.
-    pub async fn effective_access(&self, permit: &ProjectPermit) -> Result<Vec<Effective>, AppError> {
-        let project = self.projects.record(&self.replica.view(), permit)?;
-        self.review.effective_access(permit, project).await
+    /// Lists the owners, and everyone but admins who has access to an environment, by any role or policy.
+    pub async fn holders(&self, permit: &ProjectPermit) -> Result<Vec<Holder>, AppError> {
+        self.review.holders_in(permit, self.projects.record(&self.replica.view(), permit)?).await
     }
 
     /// Loads the subjects that the project's lists are built from, and adds a notice if there were too many to examine.
@@ -285,13 +250,9 @@ pub(super) fn notify_if_login_needed(subject: &Subject) {
     }
 }
 
-/// Returns the environment and the level that one of the project's roles stands for.
+/// Names the environment and the level that one of the project's roles stands for.
 pub(super) fn level_of(project: &Project, role: &RoleName) -> Option<(String, &'static str)> {
-    project.environments.iter().find_map(|environment| {
-        let levels = [(&environment.read_role, "read"), (&environment.write_role, "write")];
-        let (_, level) = levels.into_iter().find(|(own, _)| *own == role)?;
-        Some((environment.name.to_string(), level))
-    })
+    environment_of(project, role).map(|(environment, level)| (environment.name.to_string(), level.as_str()))
 }
 
 pub(super) fn assignee(subject: &Subject) -> Assignee<'_> {

@@ -55,7 +55,10 @@ impl Concerned {
     }
 
     pub(super) fn has_grant(&self, grant: &Grant) -> bool {
-        self.has_rights(&Rights::of_grant(grant))
+        match grant {
+            Grant::Role(role) => self.is_everyone || self.roles.contains(role),
+            Grant::Policy(_) => self.has_rights(&Rights::of_grant(grant)),
+        }
     }
 
     pub(super) fn has_subject(&self, subject: &Subject) -> bool {

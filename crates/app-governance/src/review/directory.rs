@@ -11,6 +11,7 @@ use hyperion_vault_app::access::service_tokens::role_offers;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::scan::{SMALL_PAGE_ROWS, scan_identities, scan_table};
+use hyperion_vault_auth::invitation::is_pending;
 use hyperion_vault_core::auth::{
     AuthMethod, AuthMount, AuthName, ClusterSetting, SettingKind, TokenRole, UserMapping,
 };
@@ -372,6 +373,7 @@ impl Collector<'_> {
             method: Some((path, method)),
             description: describe(&setting),
             has_reported_groups: setting.has_groups(),
+            is_invited: matches!(&setting, ClusterSetting::User(user) if is_pending(user)),
             id,
             ..subject
         });
@@ -499,6 +501,7 @@ fn describe_login(login: &Login) -> (SubjectKind, String) {
 /// Says who can log in with a setting.
 fn describe(setting: &ClusterSetting) -> String {
     match setting {
+        ClusterSetting::User(user) if is_pending(user) => "no password yet".to_owned(),
         ClusterSetting::User(_) => "password".to_owned(),
         ClusterSetting::Group(_) => "group at the identity provider".to_owned(),
         ClusterSetting::AppRole(role) if role.needs_secret_id => "role ID and secret ID".to_owned(),

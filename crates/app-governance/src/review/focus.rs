@@ -20,6 +20,12 @@ use super::{AccessReview, Directory, Scope, Subject};
 type LoginTest<'a> = &'a dyn Fn(AuthMethod, &Naming<'_>) -> bool;
 type RightsTest<'a> = &'a dyn Fn(&Subject, &Rights) -> Result<bool, AppError>;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kinds {
+    All,
+    PeopleAndGrants,
+}
+
 /// The filters that select the subjects to load. They are called with unverified rows. If a login is selected, the
 /// logins that are linked to it are kept too.
 #[derive(Clone, Copy, Default)]
@@ -78,37 +84,19 @@ impl AccessReview {
 
     /// Loads all subjects that `who` can refer to.
     pub(crate) fn load_named(&self, scope: Scope, who: &str) -> Result<Directory, AppError> {
-        self.load_named_and(scope, who, &|_| false)
+        self.load_by_name(scope, who, Kinds::All, &|_| false)
     }
 
     /// Like [`AccessReview::load_named`], but also loads the subjects that pass `is_needed`. Users and entities with
     /// other names are left out before `is_needed` is called.
-    pub(crate) fn load_named_and(
+    pub(super) fn load_by_name(
         &self,
         scope: Scope,
         who: &str,
+        kinds: Kinds,
         is_needed: &dyn Fn(&Subject) -> bool,
     ) -> Result<Directory, AppError> {
-        self.load_by_name(scope, who, is_needed, false)
-    }
-
-    /// Like [`AccessReview::load_named_and`], but loads only people, roles and policies.
-    pub(crate) fn load_people(
-        &self,
-        scope: Scope,
-        who: &str,
-        is_needed: &dyn Fn(&Subject) -> bool,
-    ) -> Result<Directory, AppError> {
-        self.load_by_name(scope, who, is_needed, true)
-    }
-
-    fn load_by_name(
-        &self,
-        scope: Scope,
-        who: &str,
-        is_needed: &dyn Fn(&Subject) -> bool,
-        is_on_people: bool,
-    ) -> Result<Directory, AppError> {
+        let is_on_people = kinds == Kinds::PeopleAndGrants;
         let without_kind = who.split_once(':').map(|(_, name)| name);
         let logins =
             |_, login: &Naming<'_>| [who].into_iter().chain(without_kind).any(|who| login.fit(who).is_some());

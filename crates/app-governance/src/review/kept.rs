@@ -8,17 +8,17 @@ mod loss;
 use std::collections::BTreeSet;
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_core::identity::{Alias, IdentityId};
+use hyperion_vault_core::identity::IdentityId;
 use hyperion_vault_core::project::Project;
 
 pub(crate) use loss::Loss;
 
-use super::focus::Focus;
+use super::focus::{Focus, Kinds};
 use super::routes::{
-    Records, Route, RouteAccess, RouteEvaluator, RouteFilter, Source, Sources, linked_by_entity, routes,
+    LinkedLogins, Records, Route, RouteAccess, RouteEvaluator, RouteFilter, Source, Sources, routes,
 };
 use super::subject::Rights;
-use super::{AccessReview, Directory, Grant, Scope, Subject, SubjectKind};
+use super::{AccessReview, Directory, Scope, Subject, SubjectKind, environment_of};
 
 /// The most routes that one answer lists.
 const ROUTES_MAX: usize = 1_000;
@@ -64,7 +64,7 @@ impl AccessReview {
             kind => matches!(kind, SubjectKind::Group | SubjectKind::Policy),
         };
         self.blocking(move |review| match person {
-            Some(who) => review.load_named_and(Scope::Everything, &who, &is_needed),
+            Some(who) => review.load_by_name(Scope::Everything, &who, Kinds::All, &is_needed),
             None => {
                 let test = |it: &Subject, _: &Rights| Ok(it.kind == SubjectKind::Person || is_needed(it));
                 review.load_for(Scope::Everything, Focus::rights(&test))
@@ -123,7 +123,7 @@ impl AccessReview {
                 // The routes through the group and its parent groups were just listed, so they are not repeated for
                 // each member.
                 let listed = Vec::from_iter(group.entity().iter().flat_map(|it| &it.groups).map(|it| it.id));
-                for member in people(directory, |person| is_member(person, &group)) {
+                for member in people(directory, |person| person.is_member_of(&group)) {
                     if !search.stays_owner(&member, &listed) {
                         search.examine(&member, &listed)?;
                     }
@@ -133,7 +133,7 @@ impl AccessReview {
                 let deleted = Vec::from_iter(loss.groups.iter().filter_map(|group| group.id));
                 let is_affected = |person: &Subject| {
                     loss.grants.iter().any(|grant| person.holds(grant))
-                        || loss.groups.iter().any(|group| is_member(person, group))
+                        || loss.groups.iter().any(|group| person.is_member_of(group))
                 };
                 people(directory, is_affected)
                     .iter()
@@ -146,15 +146,14 @@ impl AccessReview {
 
 /// Returns each person who has a selected login, as the list of all their linked logins.
 fn people(directory: &Directory, is_selected: impl Fn(&Subject) -> bool) -> Vec<Vec<&Subject>> {
-    let by_entity = linked_by_entity(&directory.subjects);
+    let logins = LinkedLogins::among(&directory.subjects);
     let mut seen = BTreeSet::new();
     let mut found = Vec::new();
     for person in directory.subjects.iter().filter(|it| it.kind == SubjectKind::Person && is_selected(it)) {
         // The people of a federation share an entity.
         let id = person.id.filter(|_| person.sso_user.is_none());
         if id.is_none_or(|id| seen.insert(id)) {
-            let linked = id.and_then(|id| by_entity.get(&id)).into_iter().flatten().copied();
-            found.push([person].into_iter().chain(linked.filter(|it| it.method != person.method)).collect());
+            found.push([vec![person], id.map(|_| logins.linked_to(person)).unwrap_or_default()].concat());
         }
     }
     found
@@ -251,10 +250,9 @@ impl Search<'_> {
     }
 
     fn layer_of(&self, route: &Route<'_>) -> Option<String> {
-        let Some(Grant::Role(role)) = route.grant() else { return None };
+        let grant = route.grant()?;
         self.projects.iter().find_map(|project| {
-            let environment =
-                project.environments.iter().find(|it| [&it.read_role, &it.write_role].contains(&&role))?;
+            let (environment, _) = environment_of(project, grant.role()?)?;
             let inherits = environment.layers().iter().any(|layer| self.loss.has_environment(&layer.path));
             let is_lost =
                 project.path_of(&environment.name).is_ok_and(|path| self.loss.has_environment(&path));
@@ -271,16 +269,4 @@ impl Search<'_> {
                 .iter()
                 .any(is_lost_ownership)
     }
-}
-
-/// Whether `person` is in `group`. The members of a group mapping are those whose last login at its auth method
-/// reported that group.
-fn is_member(person: &Subject, group: &Subject) -> bool {
-    person.entity().is_some_and(|resolved| {
-        let mut reported = resolved.entity.aliases.iter().flat_map(Alias::last_groups);
-        resolved.groups.iter().any(|own| Some(own.id) == group.id)
-            || (group.method.is_some()
-                && person.method == group.method
-                && reported.any(|name| name.eq_ignore_ascii_case(group.short_name())))
-    })
 }

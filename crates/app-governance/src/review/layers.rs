@@ -1,31 +1,51 @@
-//! Warns in a review that changing a layer also changes the environments that inherit it.
-//!
-//! For example, if `shop/prod` inherits `shop/base`, a question about updating `shop/base` gets a warning that names
-//! `shop/prod`.
+//! Finds the environments that inherit a layer, and warns in a review that changing the layer also changes them.
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_core::auth::{ClusterSetting, SettingKind};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Attempt, Operation};
-use hyperion_vault_core::project::{PROJECTS_MAX, Project};
+use hyperion_vault_core::project::{Environment, PROJECTS_MAX, Project};
 use hyperion_vault_core::state::table::cluster_settings;
 
 use super::Question;
 
 const NAMED_MAX: usize = 12;
 
+/// An environment, with its layers from one project.
+#[derive(Clone)]
+pub(super) struct Inheriting<'a> {
+    project: &'a Project,
+    pub environment: &'a Environment,
+    pub layers: Vec<&'a Environment>,
+}
+
+impl Inheriting<'_> {
+    pub(super) fn path(&self) -> String {
+        format!("{}/{}", self.project.folder, self.environment.name)
+    }
+}
+
+/// Returns the environments in `projects` that inherit from `source`.
+pub(super) fn inheriting<'a>(
+    projects: &'a [Project],
+    source: &'a Project,
+) -> impl Iterator<Item = Inheriting<'a>> {
+    let all = projects.iter().flat_map(|project| project.environments.iter().map(move |it| (project, it)));
+    let layered = all.filter(|(_, it)| it.layers().iter().any(|layer| layer.project == source.id));
+    layered.filter_map(|(project, environment)| {
+        let in_force = project.reach(environment, std::slice::from_ref(source)).ok()?.layers;
+        let layers = in_force.iter().filter_map(|layer| source.environment_at(&layer.path)).collect();
+        Some(Inheriting { project, environment, layers })
+    })
+}
+
 /// Names the environments that inherit the secret `name`, if there are any.
 pub(crate) fn inheriting_environments(projects: &[Project], name: &SecretName) -> Option<String> {
     let source = projects.iter().find(|project| project.contains(name))?;
-    source.environment_at(name).filter(|environment| source.is_layer(environment))?;
-    let mut paths = Vec::new();
-    for project in projects {
-        let layered = project.environments.iter().filter(|environment| environment.layers.is_some());
-        let reaches = layered.filter_map(|it| project.reach(it, std::slice::from_ref(source)).ok());
-        let inheriting = reaches.filter(|reach| reach.layers.iter().any(|layer| layer.contains(name)));
-        paths.extend(inheriting.map(|reach| reach.own.path.to_string()));
-    }
+    let layer = source.environment_at(name).filter(|environment| source.is_layer(environment))?;
+    let found = inheriting(projects, source).filter(|it| it.layers.contains(&layer));
+    let mut paths = Vec::from_iter(found.map(|it| it.path()));
     let more = paths.len().saturating_sub(NAMED_MAX);
     paths.truncate(NAMED_MAX);
     let rest = if more == 0 { String::new() } else { format!(" and {more} more") };

@@ -11,7 +11,7 @@ use hyperion_vault_core::auth::AuthName;
 use hyperion_vault_core::policy::fold_case;
 
 use super::subject::Rights;
-use super::{AccessReview, Directory, Subject, SubjectKind};
+use super::{AccessReview, Directory, Kinds, Subject, SubjectKind};
 
 const GONE: &str = "depends on the directory, which no longer has their account under this name: allowed only if it was \
     renamed, and not if it was deleted";
@@ -87,7 +87,8 @@ impl AccessReview {
             let find = |all: &Directory| {
                 all.subjects.iter().find(|it| has_id(it) && is_person_at(it, mounted)).cloned()
             };
-            let load = move |review: &AccessReview| review.load_named_and(scope, &id.to_string(), &has_id);
+            let load =
+                move |review: &AccessReview| review.load_by_name(scope, &id.to_string(), Kinds::All, &has_id);
             match find(listed) {
                 Some(person) => people.push(person),
                 None => people.extend(find(&self.blocking(load).await?)),

@@ -9,28 +9,25 @@ use hyperion_vault_core::auth::AuthMethod;
 use hyperion_vault_core::identity::Identity;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Attempt, Operation, ProjectPermit};
-use hyperion_vault_core::project::Project;
+use hyperion_vault_core::project::{AccessLevel, Environment, Project};
 
-use super::concern::Concerned;
 use super::focus::Focus;
+use super::routes::{Source, Sources, routes};
 use super::subject::Rights;
 use super::{AccessReview, Directory, Question, Scope, Subject, SubjectKind};
 
 impl AccessReview {
-    /// Loads the login roles, the holders of the project's roles, and everyone who has had a temporary grant or access
-    /// request. The caller must show only what belongs to the project.
+    /// Loads the login roles, and everyone who has had a temporary grant in the project. The caller must show only what
+    /// belongs to the project.
     pub(crate) async fn for_project(
         &self,
         _: &ProjectPermit,
         project: &Project,
     ) -> Result<Directory, AppError> {
-        let mut concerned = Concerned::default();
-        concerned.add_roles(project.roles());
+        let id = project.id;
         let is_holder = move |subject: &Subject, rights: &Rights| {
-            let is_needed = subject.kind == SubjectKind::LoginRole
-                || concerned.has_rights(rights)
-                || rights.may_have_temporary();
-            Ok(is_needed && !matches!(subject.kind, SubjectKind::Role | SubjectKind::Policy))
+            let mut grants = rights.identities().flat_map(Identity::temporary_grants);
+            Ok(subject.kind == SubjectKind::LoginRole || grants.any(|grant| grant.project == id))
         };
         self.blocking(move |review| review.load_for(Scope::Configured, Focus::rights(&is_holder))).await
     }
@@ -76,19 +73,30 @@ impl AccessReview {
     }
 }
 
+/// Returns the environment and the level that one of the project's roles stands for.
+pub(crate) fn environment_of<'a>(
+    project: &'a Project,
+    role: &RoleName,
+) -> Option<(&'a Environment, AccessLevel)> {
+    let mut levels =
+        project.environments.iter().flat_map(|it| [(it, AccessLevel::Read), (it, AccessLevel::Write)]);
+    levels.find(|(environment, level)| environment.role(*level) == role)
+}
+
 impl Subject {
     pub(crate) fn owns(&self, project: &Project) -> bool {
         self.identities().any(|identity| is_owner(project, identity))
     }
 
-    /// Like [`Rights::can_self_grant`], for their next login or any earlier one.
-    pub(super) fn can_self_grant(&self, project: &Project) -> bool {
-        self.rights.iter().any(|rights| rights.can_self_grant(project))
-    }
-
-    /// Returns the roles that the subject can take in an emergency, because it is on call.
-    pub(super) fn on_call_roles<'a>(&'a self, project: &'a Project) -> impl Iterator<Item = &'a RoleName> {
-        self.rights.iter().take(1).flat_map(|rights| rights.on_call_roles(project))
+    pub(super) fn owned_among<'a>(&'a self, projects: &'a [Project]) -> Vec<&'a Project> {
+        let all = routes(&[self], Sources::in_projects(projects)).into_iter();
+        let owned =
+            all.filter_map(
+                |it| if let Source::Ownership(project, _) = it.source { Some(project) } else { None },
+            );
+        let mut owned = Vec::from_iter(owned);
+        owned.dedup_by_key(|project| project.id);
+        owned
     }
 
     /// Whether the subject holds one of the project's roles [directly](Self::direct_roles).
@@ -122,16 +130,9 @@ impl Rights {
     /// Whether the holder of these rights can get access to the project without anyone's help: as an owner, or by being
     /// on call.
     pub(super) fn can_self_grant(&self, project: &Project) -> bool {
-        self.identities().any(|identity| is_owner(project, identity))
-            || self.on_call_roles(project).next().is_some()
-    }
-
-    fn on_call_roles<'a>(&'a self, project: &'a Project) -> impl Iterator<Item = &'a RoleName> {
-        let on_call = project.environments.iter().filter(|environment| {
-            let rule = environment.request_rule();
-            rule.is_on && self.identities().any(|own| Some(own.id) == rule.on_call)
-        });
-        on_call.map(|environment| &environment.write_role)
+        let rules = project.environments.iter().map(Environment::request_rule).filter(|rule| rule.is_on);
+        let on_call = Vec::from_iter(rules.filter_map(|rule| rule.on_call));
+        self.identities().any(|identity| is_owner(project, identity) || on_call.contains(&identity.id))
     }
 
     /// Iterates over the entity's groups, followed by the entity itself.

@@ -196,7 +196,8 @@ impl AccessReview {
         let Some(mut resolved) = member.cloned() else { return Ok(None) };
         resolved.entity.aliases.iter_mut().for_each(|alias| alias.lapsed_groups = None);
         let without = self.acl(&Rights { entity: Some(Arc::new(resolved)), ..rights.clone() })?;
-        let text = "a group whose membership has lapsed still restricts this; `group edit --remove-member` ends that";
+        let text =
+            "a group whose membership has lapsed still restricts this; removing the member from it ends that";
         Ok(without
             .filter(|acl| question.decide(acl) != Decision::Denied)
             .map(|_| Reason::new(Verdict::Denies, text)))

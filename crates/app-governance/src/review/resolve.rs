@@ -20,7 +20,7 @@ use hyperion_vault_core::policy::fold_case;
 
 pub use self::entities::NamedLogin;
 use super::namesakes::Named;
-use super::{AccessReview, Directory, Scope, Subject, SubjectKind};
+use super::{AccessReview, Directory, Kinds, Scope, Subject, SubjectKind};
 
 const NO_SUCH_GROUP: AppError = AppError::NotFound("no such group");
 const NO_SUCH_PERSON: AppError = AppError::NotFound("no such person");
@@ -82,8 +82,11 @@ impl AccessReview {
         name_scope: NameScope,
     ) -> Result<Vec<Subject>, AppError> {
         let name = who.to_owned();
-        let listed =
-            self.blocking(move |review| review.load_people(Scope::People, &name, &|_| false)).await?;
+        let listed = self
+            .blocking(move |review| {
+                review.load_by_name(Scope::People, &name, Kinds::PeopleAndGrants, &|_| false)
+            })
+            .await?;
         Box::pin(self.people_among(&listed, who, name_scope)).await
     }
 

@@ -12,6 +12,7 @@ mod ending;
 mod filter;
 pub(crate) mod holdings;
 mod logins;
+mod members;
 mod names;
 mod summary;
 mod usable;
@@ -28,7 +29,8 @@ use hyperion_vault_core::time::Timestamp;
 pub(super) use access::{RouteAccess, RouteEvaluator};
 pub(crate) use ending::Ending;
 pub(super) use filter::RouteFilter;
-pub(super) use logins::linked_by_entity;
+pub(super) use logins::LinkedLogins;
+pub use members::{GroupMembers, Members};
 pub(crate) use names::Names;
 pub(crate) use usable::{
     CreatedCredential, HeldToken, LoginCredential, OneTime, OtherLogin, Records, UsableCredentials,
@@ -95,6 +97,13 @@ pub(crate) struct Sources<'a> {
     pub usable: Option<&'a UsableCredentials>,
     /// The groups to treat as deleted.
     pub without: &'a [IdentityId],
+}
+
+impl Sources<'_> {
+    /// Adds only the routes that `projects` record: ownership, requests and being on call.
+    pub(crate) fn in_projects(projects: &[Project]) -> Sources<'_> {
+        Sources { projects, ..Sources::default() }
+    }
 }
 
 /// Returns the routes of one subject, or of all linked logins of a person. A route is repeated for each token that has it.

@@ -71,6 +71,11 @@ impl Grant {
     }
 
     #[must_use]
+    pub const fn role(&self) -> Option<&RoleName> {
+        if let Grant::Role(name) = self { Some(name) } else { None }
+    }
+
+    #[must_use]
     pub fn name(&self) -> &str {
         match self {
             Grant::Role(name) => name.as_str(),
@@ -169,6 +174,10 @@ pub struct Subject {
     pub id: Option<IdentityId>,
     /// Whether each login reports groups, which can bring further rights.
     pub has_reported_groups: bool,
+    /// Whether the user was invited, and has not chosen a password.
+    pub is_invited: bool,
+    /// Whether the login needs a second factor that is not enrolled.
+    pub lacks_second_factor: bool,
     /// The rights of the next login, followed by any others, such as those of existing tokens. The subject may do
     /// whatever one of them allows.
     pub(super) rights: Vec<Rights>,
@@ -200,6 +209,8 @@ impl Subject {
             description,
             id: None,
             has_reported_groups: false,
+            is_invited: false,
+            lacks_second_factor: false,
             rights: vec![rights],
             account: None,
             sso_user: None,
@@ -278,6 +289,12 @@ impl Subject {
         // A person without an auth method cannot log in, for example because that method was deleted.
         let has_no_login = self.kind == SubjectKind::Person && self.method.is_none();
         has_no_login || self.rights.first().is_some_and(Rights::is_disabled)
+    }
+
+    /// Says why the subject cannot use its access, if it cannot: `disabled` or `invited`.
+    #[must_use]
+    pub fn inactivity(&self) -> Option<&'static str> {
+        if self.is_disabled() { Some("disabled") } else { self.is_invited.then_some("invited") }
     }
 
     pub(crate) fn entity(&self) -> Option<&ResolvedEntity> {

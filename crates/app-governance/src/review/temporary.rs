@@ -18,17 +18,10 @@ use super::{AccessReview, NameScope, Subject, SubjectKind};
 use crate::projects::holders::display_name;
 
 impl AccessReview {
-    /// Adds the grants that are in force to the subjects' rights, and mentions them in the descriptions that lists
-    /// show. They go at the start of a description, because released clients look at its end.
+    /// Adds the grants that are in force to the subjects' rights.
     pub(super) fn add_temporary(&self, view: &View, subjects: &mut [Subject]) -> Result<(), AppError> {
-        for subject in subjects {
-            for rights in &mut subject.rights {
-                *rights = self.with_temporary(view, std::mem::take(rights))?;
-            }
-            for grant in subject.rights.first().into_iter().flat_map(|rights| &rights.temporary) {
-                subject.description =
-                    format!("role {} {}; {}", grant.role, terms(grant), subject.description);
-            }
+        for rights in subjects.iter_mut().flat_map(|subject| &mut subject.rights) {
+            *rights = self.with_temporary(view, std::mem::take(rights))?;
         }
         Ok(())
     }
@@ -134,7 +127,8 @@ impl Subject {
 }
 
 /// Says when a grant ends, who gave it and why.
-pub(crate) fn terms(grant: &TemporaryGrant) -> String {
+#[must_use]
+pub fn terms(grant: &TemporaryGrant) -> String {
     let reason = if grant.reason.is_empty() { String::new() } else { format!(" for {:?}", grant.reason) };
     format!("until {}, given by {}{reason}", rfc3339(grant.ends_at), grant.given_by)
 }

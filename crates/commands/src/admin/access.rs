@@ -12,7 +12,7 @@ use std::process::ExitCode;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
-use hyperion_vault_api::access::{AccessFinding, SubjectInfo, SubjectListing};
+use hyperion_vault_api::access::{AccessFinding, SubjectInfo, SubjectList};
 use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_core::policy::ACTIONS;
 
@@ -69,7 +69,7 @@ struct Check {
 
 /// List everyone who may do something with a secret or any other path.
 ///
-/// It leaves out disabled people, shares and wrapped responses. `access check` names those of one person.
+/// It leaves out disabled people, shares and wrapped responses. `access check` names those of one person. Exits with 1 if the vault has too many entities or tokens to examine all of them.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault access who-can read shop/db")]
@@ -137,35 +137,33 @@ pub(super) fn run(args: &AccessArgs) -> anyhow::Result<ExitCode> {
         };
         let listed = listed.map_err(with_hint)?;
         output::print(format, &listed, subjects_table)?;
-        if listed.list.partial {
-            warn(PARTIAL);
-        }
+        anyhow::ensure!(!listed.partial, "the list is incomplete: {PARTIAL}");
         Ok(ExitCode::SUCCESS)
     })
 }
 
 async fn review(client: &Client, who: Option<&str>, question: &Question) -> anyhow::Result<ExitCode> {
-    let answer = client.check_access(who, &question.action, &question.name).await.map_err(with_hint)?;
-    answer.warnings.iter().for_each(|warning| warn(warning));
-    let report = &answer.report;
-    output::print(&question.format, &answer, |_| match who {
+    let report = client.check_access(who, &question.action, &question.name).await.map_err(with_hint)?;
+    report.warnings.iter().for_each(|warning| warn(warning));
+    output::print(&question.format, &report, |_| match who {
         Some(_) => report
             .findings
             .iter()
-            .map(|found| explanation(found, &answer.known_as))
+            .map(|found| explanation(found, &report.known_as))
             .collect::<Vec<_>>()
             .join("\n"),
         None => table(
             ["NAME", "KIND", "REASON"],
-            by_person(&report.findings, |found| &found.subject, &answer.linked)
+            by_person(&report.findings, |found| &found.subject, &report.linked)
                 .iter()
-                .filter_map(|logins| row(logins, &answer.known_as)),
+                .filter_map(|logins| row(logins, &report.known_as)),
         ),
     })?;
     if who.is_none() && !question.format.json {
         report_error(NOT_LISTED);
     }
     if report.partial {
+        anyhow::ensure!(who.is_some(), "the list is incomplete: {PARTIAL}");
         warn(PARTIAL);
     }
     let is_allowed = report.findings.iter().all(|finding| finding.allowed);
@@ -216,27 +214,37 @@ fn row(logins: &[&AccessFinding], known_as: &BTreeMap<String, String>) -> Option
     Some([names.join(", "), finding.subject.kind.clone(), reasons.join("; ")])
 }
 
-fn subjects_table(listed: &SubjectListing) -> String {
-    let people = by_person(&listed.list.subjects, |subject| subject, &listed.linked);
+fn subjects_table(listed: &SubjectList) -> String {
+    let people = by_person(&listed.subjects, |subject| subject, &listed.linked);
     let rows = people.iter().filter_map(|logins| {
         let subject = logins.first()?;
-        let state = match (subject.disabled, subject.description.ends_with("MFA (not enrolled)")) {
-            (true, _) => "disabled",
-            (false, true) => "active, not enrolled",
-            (false, false) => "active",
-        };
+        let owned = logins.iter().filter_map(|login| listed.owned_projects.get(&login.name)).flatten();
+        let owned = Vec::from_iter(BTreeSet::from_iter(owned).into_iter().cloned());
+        let mut state = state(subject).to_owned();
+        if !owned.is_empty() {
+            state = format!("{state}, owns {}", owned.join(" "));
+        }
         let grants = |kind: &str| {
             let all = BTreeSet::from_iter(logins.iter().flat_map(|login| marked_grants(listed, login, kind)));
             or_dash((!all.is_empty()).then(|| Vec::from_iter(all).join(" ")))
         };
         let names = Vec::from_iter(logins.iter().map(|login| label(login, &listed.known_as)));
-        Some([names.join(", "), subject.kind.clone(), state.to_owned(), grants("role"), grants("policy")])
+        Some([names.join(", "), subject.kind.clone(), state, grants("role"), grants("policy")])
     });
     table(["NAME", "KIND", "STATE", "ROLES", "POLICIES"], rows)
 }
 
+fn state(subject: &SubjectInfo) -> &'static str {
+    match subject {
+        SubjectInfo { disabled: true, .. } => "disabled",
+        SubjectInfo { invited: true, .. } => "invited",
+        SubjectInfo { not_enrolled: true, .. } => "active, not enrolled",
+        _ => "active",
+    }
+}
+
 /// Returns a subject's roles or policies, and marks those that it has only for a time.
-fn marked_grants(listed: &SubjectListing, subject: &SubjectInfo, kind: &str) -> Vec<String> {
+fn marked_grants(listed: &SubjectList, subject: &SubjectInfo, kind: &str) -> Vec<String> {
     let old = listed.old_tokens.get(&subject.name).map(Vec::as_slice).unwrap_or_default();
     let temporary = listed.temporary.get(&subject.name).filter(|_| kind == "role");
     let names = if kind == "role" { &subject.roles } else { &subject.policies };
@@ -251,14 +259,12 @@ fn marked_grants(listed: &SubjectListing, subject: &SubjectInfo, kind: &str) -> 
 }
 
 /// Prints who loses access by a deletion to standard error. A failure to find out doesn't prevent the deletion.
-pub(crate) fn show_holders(holders: Result<SubjectListing, ClientError>) {
+pub(crate) fn show_holders(holders: Result<SubjectList, ClientError>) {
     match holders {
-        Ok(holders) if holders.list.subjects.is_empty() && !holders.list.partial => {
-            report_error("nobody loses access")
-        }
+        Ok(holders) if holders.subjects.is_empty() && !holders.partial => report_error("nobody loses access"),
         Ok(holders) => {
             report_error(&format!("these lose access:\n{}", subjects_table(&holders)));
-            if holders.list.partial {
+            if holders.partial {
                 warn(PARTIAL);
             }
         }

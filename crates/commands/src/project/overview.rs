@@ -1,6 +1,6 @@
 //! `project list` and `project show`.
 
-use hyperion_vault_api::access::ProjectAccessListing;
+use hyperion_vault_api::access::{AccessHolder, ProjectAccess};
 use hyperion_vault_api::access_requests::RequestRule;
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::layers::{EffectiveAccess, LayerInfo, ProjectDetails};
@@ -11,9 +11,8 @@ use hyperion_vault_api::temporary::TemporaryAccess;
 use hyperion_vault_core::full_path::FullPath;
 use serde::Serialize;
 
-use super::older_servers::explain;
 use super::{previews, requests, temporary};
-use crate::failure::with_hint;
+use crate::failure::{with_hint, with_upgrade_hint};
 use crate::output::{self, Format, or_dash, table, whole_secs};
 
 const TOKENLESS: &str =
@@ -25,7 +24,7 @@ struct Overview {
     details: ProjectDetails,
     /// Only for owners and admins.
     #[serde(flatten)]
-    access: Option<ProjectAccessListing>,
+    access: Option<ProjectAccess>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     temporary: Vec<TemporaryAccess>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -36,10 +35,10 @@ struct Overview {
 }
 
 pub(super) async fn list(client: &Client, format: &Format) -> anyhow::Result<()> {
-    let projects = explain(client, client.list_projects().await).await?;
+    let projects = client.list_projects().await.map_err(with_upgrade_hint)?;
     let row = |project: &ProjectInfo| {
         let names = project.environments.iter().map(|environment| environment.name.clone());
-        [path(project), joined(names), owners(project)]
+        [path(project), joined(names), owners(project, &[])]
     };
     output::print(format, &projects, |projects| {
         table(["PROJECT", "ENVIRONMENTS", "OWNERS"], projects.iter().map(row))
@@ -47,7 +46,7 @@ pub(super) async fn list(client: &Client, format: &Format) -> anyhow::Result<()>
 }
 
 pub(super) async fn show(client: &Client, name: &str, format: &Format) -> anyhow::Result<()> {
-    let details = explain(client, client.read_project_details(name).await).await?;
+    let details = client.read_project(name).await.map_err(with_upgrade_hint)?;
     let project = &details.project;
     let access = match project.can_manage {
         true => Some(members(client, name, format).await?),
@@ -61,11 +60,12 @@ pub(super) async fn show(client: &Client, name: &str, format: &Format) -> anyhow
 }
 
 /// Programs get the names that outlast a change of address, and people the ones that they know.
-async fn members(client: &Client, project: &str, format: &Format) -> anyhow::Result<ProjectAccessListing> {
-    let mut listed = client.project_members(project).await.map_err(with_hint)?;
+async fn members(client: &Client, project: &str, format: &Format) -> anyhow::Result<ProjectAccess> {
+    let mut listed = client.project_access(project).await.map_err(with_hint)?;
     let known_as = std::mem::take(&mut listed.known_as);
-    let members = listed.access.members.iter_mut().map(|member| &mut member.name);
+    let members = listed.members.iter_mut().map(|member| &mut member.name);
     let names = members.chain(listed.effective.iter_mut().map(|found| &mut found.name));
+    let names = names.chain(listed.holders.iter_mut().map(|holder| &mut holder.name));
     for name in names.filter(|_| !format.json) {
         if let Some(known) = known_as.get(name) {
             name.clone_from(known);
@@ -77,9 +77,10 @@ async fn members(client: &Client, project: &str, format: &Format) -> anyhow::Res
 fn describe(Overview { details, access, temporary, previews, request_rules }: &Overview) -> String {
     let project = &details.project;
     let invitations = if project.owners_may_invite { "by owners and admins" } else { "by admins" };
+    let holders = access.as_ref().map(|listed| listed.holders.as_slice()).unwrap_or_default();
     let mut heading = vec![
         format!("project      {}", path(project)),
-        format!("owners       {}", owners(project)),
+        format!("owners       {}", owners(project, holders)),
         format!("invitations  {invitations}"),
     ];
     heading.extend(details.expand.then(|| "references   expanded".to_owned()));
@@ -119,9 +120,9 @@ fn describe_layers(details: &ProjectDetails) -> Vec<String> {
     tables.into_iter().flatten().collect()
 }
 
-fn describe_access(listed: &ProjectAccessListing) -> Vec<String> {
-    let members = listed.access.members.iter().map(|member| member_row(member, &listed.effective));
-    let credentials = listed.access.credentials.iter().map(credential_row);
+fn describe_access(listed: &ProjectAccess) -> Vec<String> {
+    let members = listed.members.iter().map(|member| member_row(member, listed));
+    let credentials = listed.credentials.iter().map(credential_row);
     let others = listed.effective.iter().filter_map(|found| other_row(found, listed));
     let parts = [
         unless_empty(["MEMBER", "KIND", "ENVIRONMENT", "ACCESS"], members),
@@ -130,6 +131,7 @@ fn describe_access(listed: &ProjectAccessListing) -> Vec<String> {
             credentials,
         ),
         unless_empty(["ALSO", "KIND", "ENVIRONMENT", "ACCESS", "THROUGH"], others),
+        unless_empty(["GROUP", "MEMBERS"], listed.holders.iter().filter_map(group_row)),
         listed.tokenless_reads.then(|| TOKENLESS.to_owned()),
     ];
     parts.into_iter().flatten().collect()
@@ -144,16 +146,33 @@ fn unless_empty<const N: usize>(
 }
 
 /// Returns `None` if another table already shows this access.
-fn other_row(found: &EffectiveAccess, listed: &ProjectAccessListing) -> Option<[String; 5]> {
-    let credential = listed.access.credentials.iter().find(|own| own.full_name == found.name);
+fn other_row(found: &EffectiveAccess, listed: &ProjectAccess) -> Option<[String; 5]> {
+    let credential = listed.credentials.iter().find(|own| own.full_name == found.name);
     let is_shown = credential
         .is_some_and(|own| own.environment == found.environment && own.level == found.level)
-        || listed.access.members.iter().any(|member| {
+        || listed.members.iter().any(|member| {
             is_about(found, member) && (member.level == found.level || found.through.is_empty())
         });
     let (name, kind) = credential.map_or((&found.name, &found.kind), |own| (&own.name, &own.kind));
     let through = joined(found.through.iter().cloned());
-    (!is_shown).then(|| [name.clone(), kind.clone(), found.environment.clone(), found.level.clone(), through])
+    let until = found.ends_at.as_deref().map(|end| format!(" until {}", whole_secs(end))).unwrap_or_default();
+    let level = format!("{}{until}", found.level);
+    (!is_shown).then(|| {
+        [name.clone(), with_state(kind, &found.name, listed), found.environment.clone(), level, through]
+    })
+}
+
+/// Appends the state of a holder who is disabled or invited to their kind.
+fn with_state(kind: &str, name: &str, listed: &ProjectAccess) -> String {
+    let holder = listed.holders.iter().find(|it| it.kind == kind && it.name == name && it.state != "active");
+    holder.map_or_else(|| kind.to_owned(), |holder| format!("{kind}, {}", holder.state))
+}
+
+fn group_row(group: &AccessHolder) -> Option<[String; 2]> {
+    let count = group.member_count?;
+    let more = if group.members.len() < count { ", ..." } else { "" };
+    let names = (!group.members.is_empty()).then(|| format!(" ({}{more})", group.members.join(", ")));
+    Some([group.name.clone(), format!("{count}{}", names.unwrap_or_default())])
 }
 
 fn is_about(found: &EffectiveAccess, member: &ProjectMember) -> bool {
@@ -171,13 +190,14 @@ fn environment_row(environment: &EnvironmentInfo) -> [String; 4] {
     ]
 }
 
-fn member_row(member: &ProjectMember, effective: &[EffectiveAccess]) -> [String; 4] {
-    let differing = effective.iter().find(|found| is_about(found, member) && found.level != member.level);
+fn member_row(member: &ProjectMember, listed: &ProjectAccess) -> [String; 4] {
+    let differing =
+        listed.effective.iter().find(|found| is_about(found, member) && found.level != member.level);
     let actual = differing.map(|found| format!(" (in effect: {})", found.level)).unwrap_or_default();
     let note = if member.removable { "" } else { " (only an admin can remove it)" };
     [
         member.name.clone(),
-        member.kind.clone(),
+        with_state(&member.kind, &member.name, listed),
         member.environment.clone(),
         format!("{}{actual}{note}", member.level),
     ]
@@ -199,8 +219,13 @@ fn path(project: &ProjectInfo) -> String {
     FullPath::of(&project.mount, &project.name).to_string()
 }
 
-fn owners(project: &ProjectInfo) -> String {
-    joined(project.owners.iter().map(|owner| format!("{} ({})", owner.name, owner.kind)))
+fn owners(project: &ProjectInfo, holders: &[AccessHolder]) -> String {
+    joined(project.owners.iter().map(|owner| {
+        let mut logins = holders.iter().filter(|holder| holder.id.as_ref() == Some(&owner.id)).peekable();
+        let is_invited = logins.peek().is_some() && logins.all(|login| login.state == "invited");
+        let state = if owner.disabled { Some(", disabled") } else { is_invited.then_some(", invited") };
+        format!("{} ({}{})", owner.name, owner.kind, state.unwrap_or_default())
+    }))
 }
 
 fn joined(items: impl Iterator<Item = String>) -> String {

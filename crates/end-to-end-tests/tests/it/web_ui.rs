@@ -1,6 +1,7 @@
 //! End-to-end tests of the web UI, using Chromium and the server binary.
 
 mod access;
+mod access_reports;
 mod access_requests;
 mod administration;
 mod aws;

@@ -3,15 +3,16 @@
 mod check;
 mod panels;
 pub(super) mod permissions;
-mod project_roles;
 mod reviewer;
 mod tables;
 mod tokens;
+pub(super) mod wording;
 
 use axum::http::StatusCode;
-use hyperion_vault_app_governance::review::{Subject, SubjectKind};
+use hyperion_vault_app_governance::review::{Directory, Subject, SubjectKind};
 use hyperion_vault_pipeline::Call;
 
+use tables::Extent;
 pub(crate) use tokens::revoke;
 
 use super::admin::links::{self, Area};
@@ -31,6 +32,7 @@ struct Lists<'a> {
     ui: &'a WebUi,
     user: &'a User,
     frame: &'a Frame,
+    directory: &'a Directory,
     subjects: &'a [Subject],
     /// The first row of the requested page.
     from: Option<&'a str>,
@@ -40,22 +42,25 @@ struct Lists<'a> {
 
 impl Lists<'_> {
     /// `show` names a tab or one of its lists.
-    fn select(&self, show: &str) -> Result<(Tab, Vec<Table>), HandlerError> {
-        let of_kind = |kind| tables::subjects(self.ui, self.user, self.subjects, kind);
+    async fn select(&self, show: &str) -> Result<(Tab, Vec<Table>), HandlerError> {
+        let of_kind = |kind, show, extent| Box::pin(tables::subjects(self, kind, show, extent));
         let page = |table: Table| vec![table.paged(self.from, &links::tab_address(show))];
         if let Some(grant) = reviewer::parse_grant(show) {
             return Ok((Tab::Permissions, page(self.holders(&grant))));
         }
         Ok(match show {
-            "machines" if self.from.is_some() => (Tab::Machines, page(of_kind(SubjectKind::LoginRole)?)),
+            "machines" if self.from.is_some() => {
+                (Tab::Machines, vec![of_kind(SubjectKind::LoginRole, show, Extent::Page).await?])
+            }
             "machines" if !self.user.is_admin() => {
-                let roles = start(of_kind(SubjectKind::LoginRole)?, show);
+                let roles = of_kind(SubjectKind::LoginRole, show, Extent::Start).await?;
                 (Tab::Machines, vec![roles, start(self.reviewed_tokens(), "tokens")])
             }
             "tokens" if !self.user.is_admin() => (Tab::Machines, page(self.reviewed_tokens())),
-            "machines" => {
-                (Tab::Machines, vec![start(of_kind(SubjectKind::LoginRole)?, show), self.first_tokens()?])
-            }
+            "machines" => (
+                Tab::Machines,
+                vec![of_kind(SubjectKind::LoginRole, show, Extent::Start).await?, self.first_tokens()?],
+            ),
             "tokens" | "logins" => (Tab::Machines, vec![self.tokens(show)?]),
             "methods" if self.user.manages(Area::AuthMethods) => {
                 (Tab::Machines, page(tables::auth_methods(self.ui)?))
@@ -64,11 +69,13 @@ impl Lists<'_> {
             "mounts" if self.user.manages(Area::Mounts) => {
                 (Tab::Permissions, page(tables::mounts(self.ui, self.user)?))
             }
-            "groups" => (Tab::People, page(of_kind(SubjectKind::Group)?)),
-            "people" if self.from.is_some() => (Tab::People, page(of_kind(SubjectKind::Person)?)),
+            "groups" => (Tab::People, vec![of_kind(SubjectKind::Group, show, Extent::Page).await?]),
+            "people" if self.from.is_some() => {
+                (Tab::People, vec![of_kind(SubjectKind::Person, show, Extent::Page).await?])
+            }
             _ => {
-                let people = start(of_kind(SubjectKind::Person)?, "people");
-                (Tab::People, vec![people, start(of_kind(SubjectKind::Group)?, "groups")])
+                let people = of_kind(SubjectKind::Person, "people", Extent::Start).await?;
+                (Tab::People, vec![people, of_kind(SubjectKind::Group, "groups", Extent::Start).await?])
             }
         })
     }
@@ -76,14 +83,16 @@ impl Lists<'_> {
 
 /// Keeps the first rows, and links to the whole list.
 fn start(mut table: Table, show: &str) -> Table {
-    if table.rows.len() > OVERVIEW_ROWS {
-        let address = links::address("access", &[("show", show), ("from", "0")]);
-        table
-            .links
-            .push(Link::new(format!("Show all {}", table.rows.len()), address).styled(LinkStyle::MoreRows));
-        table.rows.truncate(OVERVIEW_ROWS);
-    }
+    table.links.extend(show_all(table.rows.len(), show));
+    table.rows.truncate(OVERVIEW_ROWS);
     table
+}
+
+/// Links to the whole of a list of `count` rows, unless its start has them all.
+fn show_all(count: usize, show: &str) -> Option<Link> {
+    let address = links::address("access", &[("show", show), ("from", "0")]);
+    (count > OVERVIEW_ROWS)
+        .then(|| Link::new(format!("Show all {count}"), address).styled(LinkStyle::MoreRows))
 }
 
 pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
@@ -99,6 +108,7 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
         ui,
         user: &user,
         frame: &frame,
+        directory: &directory,
         subjects: &directory.subjects,
         from: from.as_deref(),
         after: after.as_deref(),
@@ -109,7 +119,7 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let [show, subject, action, mount, path] =
         [show, subject, action, mount, path].map(|text| text.unwrap_or_default().trim().to_owned());
     let (tab, tables) =
-        lists.select(if subject.is_empty() && path.is_empty() { &show } else { "permissions" })?;
+        lists.select(if subject.is_empty() && path.is_empty() { &show } else { "permissions" }).await?;
     let panels = lists.panels(tab)?;
     let names =
         directory.subjects.iter().map(|subject| subject.label().to_owned()).take(SUGGESTIONS_MAX).collect();

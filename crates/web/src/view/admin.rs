@@ -56,6 +56,10 @@ pub struct AccessRow {
     pub name: String,
     /// Empty for a person.
     pub kind: String,
+    /// Set if the member cannot use the access, such as `disabled`.
+    pub inactivity: Option<&'static str>,
+    /// Describes the members of a group.
+    pub members: Option<String>,
     /// One for each environment.
     pub levels: Vec<Option<HeldLevel>>,
     /// The address of the form for the direct grants.
@@ -65,6 +69,8 @@ pub struct AccessRow {
 #[derive(Clone)]
 pub struct HeldLevel {
     pub level: &'static str,
+    /// Says when the level ends, if it does.
+    pub until: Option<String>,
     /// Where it comes from, or empty for a direct grant.
     pub through: String,
 }
@@ -131,6 +137,8 @@ pub enum LinkStyle {
     Warning,
     /// The name of a role or policy, with its kind.
     Grant(&'static str),
+    /// A message of the server, which may quote commands.
+    Message,
     /// Text on a line of its own.
     Line,
     /// Leads to more rows, and is shown below its table.

@@ -84,12 +84,6 @@ impl Alert {
         self.problem.render().command
     }
 
-    /// The fix as pairs of plain text and the code in backticks that follows it.
-    pub(super) fn fix(&self) -> Vec<(&str, &str)> {
-        let mut parts = self.problem.fix.split('`');
-        std::iter::from_fn(|| Some((parts.next()?, parts.next().unwrap_or_default()))).collect()
-    }
-
     pub(super) fn is_pause(&self) -> bool {
         self.problem.code == Code::EnginesPaused
     }

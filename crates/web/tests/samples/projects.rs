@@ -71,10 +71,14 @@ fn environments(text: Text) -> Table {
 }
 
 fn access(text: Text) -> AccessTable {
-    let held = |level, through| Some(HeldLevel { level, through: text(through) });
+    let held = |level, through| {
+        Some(HeldLevel { level, until: Some(text("until today, 14:00")), through: text(through) })
+    };
     let row = |name, kind| AccessRow {
         name: text(name),
         kind: text(kind),
+        inactivity: Some("disabled"),
+        members: Some(text("2 members: ada, bob")),
         levels: vec![held("read", "layer of shop/dev"), held("write", ""), None],
         change: Some(text(SHOP)),
     };

@@ -18,7 +18,7 @@ use hyperion_vault_core::time::Timestamp;
 
 use crate::projects::roles::invalid_rule;
 use crate::review::reasons::alone;
-use crate::review::routes::RouteAccess;
+use crate::review::routes::{RouteAccess, Source, Sources, routes};
 use crate::review::subject::Rights;
 use crate::review::{AccessReview, Grant, Subject};
 
@@ -177,9 +177,10 @@ impl AccessReview {
         let mut loss = Loss { grants: grants.clone(), groups: groups.to_vec(), ..Loss::default() };
         grants.extend(groups.iter().flat_map(Subject::grants));
         let projects = self.projects()?;
-        for group in groups {
-            let on_call = projects.iter().flat_map(|project| group.on_call_roles(project));
-            grants.extend(on_call.cloned().map(Grant::Role));
+        for route in routes(&Vec::from_iter(groups), Sources::in_projects(&projects)) {
+            if let Source::OnCall(_, environment, _) = route.source {
+                grants.push(Grant::Role(environment.write_role.clone()));
+            }
         }
         grants.sort_unstable();
         grants.dedup();

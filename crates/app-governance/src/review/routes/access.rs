@@ -68,7 +68,7 @@ impl<'a> RouteEvaluator<'a> {
             Source::OtherLogin(login) => {
                 let mut all = Vec::new();
                 let subject = Vec::from_iter(&login.subject);
-                for own in routes(&subject, Sources { projects: self.projects, ..Sources::default() }) {
+                for own in routes(&subject, Sources::in_projects(self.projects)) {
                     all.extend(self.of(&own)?);
                 }
                 return Ok(all);

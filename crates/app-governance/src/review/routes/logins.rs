@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::identity::IdentityId;
 
-use crate::review::{AccessReview, Directory, Scope, Subject, SubjectKind};
+use crate::review::{AccessReview, Directory, Kinds, Scope, Subject, SubjectKind};
 
 impl AccessReview {
     /// Returns the subject, followed by its linked logins. It takes them from `listed`, or loads them if they are not
@@ -29,7 +29,7 @@ impl AccessReview {
     /// Returns every login of an entity, with the rights of its existing tokens.
     pub(crate) fn logins_of(&self, id: IdentityId) -> Result<Vec<Subject>, AppError> {
         let is_own = |subject: &Subject| subject.login_entity() == Some(id);
-        let mut logins = self.load_named_and(Scope::Everything, &id.to_string(), &is_own)?.subjects;
+        let mut logins = self.load_by_name(Scope::Everything, &id.to_string(), Kinds::All, &is_own)?.subjects;
         logins.retain(is_own);
         Ok(logins)
     }
@@ -55,15 +55,23 @@ impl AccessReview {
     }
 }
 
-/// Groups the logins among `subjects` by their entity.
-pub(in crate::review) fn linked_by_entity(subjects: &[Subject]) -> BTreeMap<IdentityId, Vec<&Subject>> {
-    let mut found = BTreeMap::<_, Vec<_>>::new();
-    for subject in subjects {
-        if let Some(id) = subject.login_entity() {
+/// The logins among some subjects, by their entity.
+pub(in crate::review) struct LinkedLogins<'a>(BTreeMap<IdentityId, Vec<&'a Subject>>);
+
+impl<'a> LinkedLogins<'a> {
+    pub(in crate::review) fn among(subjects: &'a [Subject]) -> LinkedLogins<'a> {
+        let mut found = BTreeMap::<_, Vec<_>>::new();
+        for (id, subject) in subjects.iter().filter_map(|it| Some((it.login_entity()?, it))) {
             found.entry(id).or_default().push(subject);
         }
+        LinkedLogins(found)
     }
-    found
+
+    /// Returns the other logins of a person.
+    pub(in crate::review) fn linked_to(&self, person: &Subject) -> Vec<&'a Subject> {
+        let same = person.id.filter(|_| person.kind == SubjectKind::Person).and_then(|id| self.0.get(&id));
+        same.into_iter().flatten().copied().filter(|it| it.method != person.method).collect()
+    }
 }
 
 impl Subject {

@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hyperion_vault_core::identity::TemporaryGrant;
+use hyperion_vault_core::name::RoleName;
+
 use super::{Route, Sources, routes};
-use crate::review::temporary::terms;
 use crate::review::{Grant, Subject, SubjectKind};
 
 impl Subject {
@@ -23,10 +25,9 @@ impl Subject {
         self.grants().into_iter().filter(|grant| !next.contains(grant)).collect()
     }
 
-    /// Returns each role that the subject has only temporarily, with a description of when it ends, who gave it and
-    /// why.
+    /// Returns each role that the subject has only temporarily, with the grant that ends last.
     #[must_use]
-    pub fn temporary_roles(&self) -> BTreeMap<String, String> {
+    pub fn temporary_roles(&self) -> BTreeMap<&RoleName, &TemporaryGrant> {
         let Some(rights) = self.rights.first().filter(|it| !it.temporary.is_empty()) else {
             return BTreeMap::new();
         };
@@ -34,7 +35,7 @@ impl Subject {
         let mut grants = Vec::from_iter(rights.temporary.iter());
         grants.retain(|grant| !lasting.contains(&Grant::Role(grant.role.clone())));
         grants.sort_by_key(|grant| grant.ends_at);
-        grants.into_iter().map(|grant| (grant.role.to_string(), terms(grant))).collect()
+        grants.into_iter().map(|grant| (&grant.role, grant)).collect()
     }
 
     fn grants_where(&self, counts: impl Fn(&Route<'_>) -> bool) -> BTreeSet<Grant> {

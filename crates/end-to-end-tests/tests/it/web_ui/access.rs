@@ -25,8 +25,8 @@ async fn released_addresses_show_their_lists() {
             .await
             .shows(&format!(r#"<h2>{title}</h2><div class="row">"#));
     }
-    tab.open("/ui/access?show=tokens&after=a").await.shows("token=bootstrap-admin");
-    tab.open("/ui/access?show=tokens&after=c").await.lacks("token=bootstrap-admin");
+    tab.open("/ui/access?show=tokens&after=named:a").await.shows("token=bootstrap-admin");
+    tab.open("/ui/access?show=tokens&after=named:c").await.lacks("token=bootstrap-admin");
 }
 
 #[tokio::test]

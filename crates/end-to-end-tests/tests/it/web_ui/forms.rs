@@ -195,7 +195,7 @@ async fn lists_and_revokes_login_tokens() {
     let admin = AdminSession::new(&vault).await;
     let page = admin.get("/ui/access?show=logins").await;
     assert!(page.contains(accessor) && page.contains("userpass") && !page.contains(token));
-    assert_eq!(admin.send("/ui/access", &format!("revoke_login={accessor}")).await.0, 303);
+    assert_eq!(admin.send("/ui/access", &format!("revoke={accessor}")).await.0, 303);
     let own = vault.http.get(format!("http://{}/v1/auth/token/lookup-self", vault.address()));
     assert_eq!(own.header("x-vault-token", token).send().await.unwrap().status(), 403);
     assert!(!admin.get("/ui/access?show=logins").await.contains(accessor));

@@ -140,11 +140,11 @@ async fn values_are_copied_and_changes_undone_in_the_editor() {
     const PEOPLE: &str = "/ui/access?show=people";
     let grant = r#"{"kind":"person","name":"bob","access":{"dev":"write","prod":"read"}}"#;
     ada.api.json(&format!("POST /v1/admin/projects/shop/access {grant}")).await;
-    admin.open(PEOPLE).await.shows("shop: writes dev, reads prod").lacks(">shop-dev<");
-    // A role that allows more than its name says is listed as a role.
+    admin.open(PEOPLE).await.shows("shop: writes dev; reads base and prod<").lacks(">shop-dev<");
+    // A role that allows more than its name says is also listed as a role.
     let widen = ["role", "set", "shop-prod-read", "--allow", "read:*"];
     assert!(command(&vault, &widen).output().unwrap().status.success());
-    admin.open(PEOPLE).await.shows("shop: writes dev<").shows(">shop-prod-read<");
+    admin.open(PEOPLE).await.shows(">shop-prod-read<").lacks(">shop-dev<");
 }
 
 #[tokio::test]
@@ -367,9 +367,7 @@ async fn many_projects_are_paged_and_filtered() {
     }
     tab.open("/ui/compare").await.shows("path=app49").lacks("path=app50").shows("?after=50");
     tab.open("/ui/compare?after=50").await.shows("path=app50").lacks("path=app49").lacks("Next page");
-    for address in ["/ui/compare?q=P5", "/ui/compare?name=P5"] {
-        tab.open(address).await.shows("path=app50").shows(">1 project<").lacks("No project");
-    }
+    tab.open("/ui/compare?q=P5").await.shows("path=app50").shows(">1 project<").lacks("No project");
     store(&vault, "dev", json!({"APP50_URL": "u"})).await;
     tab.open("/ui/compare?q=app50").await.shows("path=app50").shows("<mark>APP50</mark>_URL");
     assert_eq!(tab.html.matches("placeholder=\"Find a").count(), 1);

@@ -64,6 +64,17 @@ impl Lists<'_> {
     }
 }
 
+/// Shows what the subject's roles and policies allow, and when the temporary ones end.
+pub(crate) fn of_subject(
+    ui: &WebUi,
+    user: &User,
+    subject: &Subject,
+    all: &[Subject],
+) -> Result<Table, HandlerError> {
+    let grants = subject.grants();
+    with_links(ui, user, &grants, links::held(user, subject, &grants, all))
+}
+
 /// Shows what `grants` allow. `all` has the roles and policies that exist.
 pub(crate) fn table(
     ui: &WebUi,
@@ -71,10 +82,12 @@ pub(crate) fn table(
     grants: &[Grant],
     all: &[Subject],
 ) -> Result<Table, HandlerError> {
-    let names =
-        grants.iter().filter_map(|grant| if let Grant::Role(name) = grant { Some(name) } else { None });
-    let roles = ui.roles.list_named(user.reviewer()?, names)?;
-    let rows = grants.iter().zip(links::existing(user, grants, all)).map(|(grant, link)| {
+    with_links(ui, user, grants, links::existing(user, grants, all))
+}
+
+fn with_links(ui: &WebUi, user: &User, grants: &[Grant], links: Vec<Link>) -> Result<Table, HandlerError> {
+    let roles = ui.roles.list_named(user.reviewer()?, grants.iter().filter_map(Grant::role))?;
+    let rows = grants.iter().zip(links).map(|(grant, link)| {
         let rules = match grant {
             Grant::Role(name) => {
                 roles.iter().find(|role| role.name == *name).map(|role| role_rules(ui, role))

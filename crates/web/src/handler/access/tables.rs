@@ -6,21 +6,30 @@ use hyperion_vault_app_governance::setup::Provider;
 use hyperion_vault_core::mount::{KvVersion, Mount};
 use hyperion_vault_core::policy::call::ListDeletedMounts;
 
-use super::project_roles::ProjectRoles;
+use super::{Lists, OVERVIEW_ROWS, show_all, wording};
+use crate::failure::HandlerError;
 use crate::frontend::WebUi;
 use crate::handler::admin::auth_entry::USERPASS;
 use crate::handler::admin::links::{self, Area};
-use crate::handler::admin::{invite, setup};
+use crate::handler::admin::{invite, page_of, setup};
 use crate::session::User;
 use crate::view::{Link, LinkStyle, Row, Table};
 
-/// Lists the subjects of one kind.
-pub(super) fn subjects(
-    ui: &WebUi,
-    user: &User,
-    all: &[Subject],
+/// Which rows of a list to show.
+#[derive(Clone, Copy)]
+pub(super) enum Extent {
+    Start,
+    Page,
+}
+
+/// Lists the subjects of one kind. `show` names the list.
+pub(super) async fn subjects(
+    lists: &Lists<'_>,
     kind: SubjectKind,
-) -> Result<Table, AppError> {
+    show: &str,
+    extent: Extent,
+) -> Result<Table, HandlerError> {
+    let Lists { ui, user, .. } = *lists;
     let (title, column, empty): (_, &[_], _) = match kind {
         SubjectKind::Person => (
             "People",
@@ -38,16 +47,13 @@ pub(super) fn subjects(
             "There are no login roles. With one, a job, pod or server logs in for a short-lived token.",
         ),
     };
-    let listed = Vec::from_iter(all.iter().filter(|subject| subject.kind == kind));
-    let roles = ProjectRoles::held_by(ui, user, &listed)?;
-    let rows = listed.iter().map(|subject| {
-        let mut name = vec![links::subject(user, subject)];
-        name.extend(subject.is_disabled().then(|| Link::plain("disabled").styled(LinkStyle::Warning)));
-        let mut row = Row { cells: vec![name, vec![Link::plain(&subject.description)]], action: None };
-        row.cells.push(roles.describe(user, subject, all));
-        row
-    });
-    let mut links = Vec::new();
+    let all = Vec::from_iter(lists.subjects.iter().filter(|subject| subject.kind == kind));
+    let (listed, more) = match extent {
+        Extent::Start => (all.iter().copied().take(OVERVIEW_ROWS).collect(), show_all(all.len(), show)),
+        Extent::Page => page_of(all, lists.from, &links::tab_address(show)),
+    };
+    let rows = subject_rows(lists, &listed).await?;
+    let mut links = Vec::from_iter(more);
     if kind == SubjectKind::Group && user.manages(Area::Groups) {
         links.push(Link::new("New group", links::address("group", &[])));
     }
@@ -57,7 +63,26 @@ pub(super) fn subjects(
         links
             .push(Link::new("New user", links::auth_entry(method.as_deref().unwrap_or(USERPASS), false, "")));
     }
-    Ok(Table { title, columns: column, rows: rows.collect(), empty, links })
+    Ok(Table { title, columns: column, rows, empty, links })
+}
+
+async fn subject_rows(lists: &Lists<'_>, listed: &[&Subject]) -> Result<Vec<Row>, HandlerError> {
+    let Lists { ui, user, .. } = *lists;
+    let subjects = listed.iter().copied().cloned().collect();
+    let overviews = ui.access_review.overviews(user.reviewer()?, ui.projects.clone(), subjects).await?;
+    let members = lists.directory.group_members();
+    let rows = listed.iter().zip(overviews).map(|(subject, overview)| {
+        let mut name = vec![links::subject(user, subject)];
+        name.extend(subject.inactivity().map(wording::inactivity));
+        let mut about = vec![Link::plain(&subject.description)];
+        about.extend(
+            members.of(subject, true).map(|it| Link::plain(wording::members(&it)).styled(LinkStyle::Line)),
+        );
+        let mut access = wording::projects(user, &overview);
+        access.extend(links::held(user, subject, &overview.others, lists.subjects));
+        Row { cells: vec![name, about, access], action: None }
+    });
+    Ok(rows.collect())
 }
 
 pub(super) fn auth_methods(ui: &WebUi) -> Result<Table, AppError> {

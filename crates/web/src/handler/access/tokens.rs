@@ -27,9 +27,7 @@ impl Lists<'_> {
     }
 
     pub(super) fn tokens(&self, show: &str) -> Result<Table, AppError> {
-        let cursor =
-            |text| TokenCursor::parse(text).or_else(|| TokenName::parse(text).ok().map(TokenCursor::Named));
-        self.token_table(show, self.after.and_then(cursor), PAGE_TOKENS)
+        self.token_table(show, self.after.and_then(TokenCursor::parse), PAGE_TOKENS)
     }
 
     fn token_table(
@@ -232,8 +230,7 @@ fn revocation(token: &Bearer, last_admin: Option<&TokenName>) -> Confirmed {
 pub(crate) async fn revoke(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
-    // Pages of earlier releases post an accessor as `revoke_login`.
-    let name = form.button("revoke_login").unwrap_or(form.text("revoke"));
+    let name = form.text("revoke");
     call.audit.set_name(name);
     ui.tokens.revoke(user.admin()?, TokenName::parse(name).map_err(|_| MISSING)?, &mut call.audit).await?;
     ui.redirect_with_notice(call, &Notice::new(NoticeKind::Revoked, "Token"), &links::tab_address("tokens"))

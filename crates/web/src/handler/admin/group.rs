@@ -20,7 +20,7 @@ use super::{kept, links};
 use crate::display;
 use crate::failure::{HandlerError, HandlerResult};
 use crate::frontend::WebUi;
-use crate::handler::access::permissions;
+use crate::handler::access::{permissions, wording};
 use crate::notice::{Notice, NoticeKind};
 use crate::session::User;
 use crate::view::{AdminPage, Block, Input, Link, Table};
@@ -154,7 +154,11 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     if let Some(own) =
         group.and_then(|group| subjects.iter().find(|subject| subject.id == Some(group.identity.id)))
     {
-        let table = permissions::table(ui, &user, &own.grants(), &subjects)?;
+        let overviews =
+            ui.access_review.overviews(user.reviewer()?, ui.projects.clone(), vec![own.clone()]).await?;
+        let projects = overviews.iter().flat_map(|it| wording::projects(&user, it)).collect();
+        page.blocks.insert(0, Block::Facts(vec![("Projects", projects)]));
+        let table = permissions::of_subject(ui, &user, own, &subjects)?;
         page.blocks.push(Block::Table(Table { title: "What members get", ..table }));
         page.blocks.push(links::review(&format!("group:{}", own.name), None));
     }

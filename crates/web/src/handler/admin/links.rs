@@ -4,6 +4,7 @@ use hyperion_vault_app_governance::review::{Grant, Subject, SubjectKind};
 use hyperion_vault_core::auth::AuthMethod;
 use hyperion_vault_core::policy::Capability;
 
+use crate::display;
 use crate::response::resource_url;
 use crate::session::User;
 use crate::view::{Block, Link, LinkStyle, Panel, query_string};
@@ -68,7 +69,19 @@ pub(crate) fn grant(user: &User, grant: &Grant) -> Link {
 }
 
 pub(crate) fn grants(user: &User, subject: &Subject, all: &[Subject]) -> Vec<Link> {
-    existing(user, &subject.grants(), all)
+    held(user, subject, &subject.grants(), all)
+}
+
+/// Links to some of the subject's `grants`, and says when the temporary ones end.
+pub(crate) fn held(user: &User, subject: &Subject, grants: &[Grant], all: &[Subject]) -> Vec<Link> {
+    let temporary = subject.temporary_roles();
+    let mut links = existing(user, grants, all);
+    for (link, grant) in links.iter_mut().zip(grants) {
+        if let Some(lent) = grant.role().and_then(|role| temporary.get(role)) {
+            link.text = format!("{} until {} UTC", link.text, display::at(lent.ends_at, user.now));
+        }
+    }
+    links
 }
 
 /// Only links to the roles and policies that are among `all` subjects, because a token may name others.

@@ -15,7 +15,7 @@ use super::edits::Edits;
 use super::links::{self, Area};
 use crate::failure::{HandlerError, HandlerResult};
 use crate::frontend::WebUi;
-use crate::handler::access::permissions;
+use crate::handler::access::{permissions, wording};
 use crate::notice::{Notice, NoticeKind};
 use crate::session::User;
 use crate::view::{AdminPage, Block, Link};
@@ -73,13 +73,16 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let group = |name: String| {
         Link::optional(&name, user.manages(Area::Groups).then(|| links::address("group", &[("name", &name)])))
     };
+    let overviews =
+        ui.access_review.overviews(user.reviewer()?, ui.projects.clone(), vec![person.clone()]).await?;
     page.blocks.push(Block::Facts(vec![
-        ("Status", vec![Link::plain(if person.is_disabled() { "disabled" } else { "active" })]),
+        ("Status", vec![Link::plain(person.inactivity().unwrap_or("active"))]),
         ("Signs in with", vec![Link::plain(&person.description)]),
         ("Groups", person.groups().into_iter().map(group).collect()),
+        ("Projects", overviews.iter().flat_map(|it| wording::projects(&user, it)).collect()),
     ]));
     page.blocks.extend(old_tokens(&person, &existing));
-    page.blocks.push(Block::Table(permissions::table(ui, &user, &person.grants(), &existing)?));
+    page.blocks.push(Block::Table(permissions::of_subject(ui, &user, &person, &existing)?));
     page.blocks.extend(second_factors::table(ui, &user, &person)?);
     page.blocks.push(links::review(&person.name, Some(person.exact_name())));
     if let Some((path, method)) = &person.method

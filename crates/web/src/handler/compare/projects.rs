@@ -115,7 +115,11 @@ pub(super) fn row(mount: &str, recorded: &ProjectSummary) -> Project {
             false => project::editor_address(&recorded.mount, &recorded.name),
         },
         environments,
-        owners: recorded.owners.iter().map(|owner| owner.name.clone()).collect(),
+        owners: recorded
+            .owners
+            .iter()
+            .map(|owner| format!("{}{}", owner.name, if owner.is_disabled { " (disabled)" } else { "" }))
+            .collect(),
         action: manage_link(recorded),
     }
 }

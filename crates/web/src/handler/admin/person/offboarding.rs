@@ -1,7 +1,9 @@
 //! What a person still knows or holds, and the clean-up that revokes and rotates it.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app_governance::people::{CleanUp, CleanedUp, Exposure, Item, Offboarded, Place, State};
+use hyperion_vault_app_governance::people::{
+    CleanUp, CleanedUp, Exposure, Item, Offboarded, OffboardingResult, Place, State,
+};
 use hyperion_vault_app_governance::review::Subject;
 use hyperion_vault_pipeline::Call;
 
@@ -69,6 +71,13 @@ pub(super) fn show(
     keep: &[String],
     is_disabled: bool,
 ) -> Result<(), AppError> {
+    let result = exposure.result();
+    let headline = format!("Result: {}.", result.label());
+    page.blocks.push(if result == OffboardingResult::Settled {
+        Block::Text(headline)
+    } else {
+        Block::Warning(headline)
+    });
     name_gaps(page, exposure);
     list(page, exposure, keep);
     if is_disabled {
@@ -112,7 +121,7 @@ fn list(page: &mut AdminPage, exposure: &Exposure, keep: &[String]) {
             seen,
             Link::plain(item.state.as_str()),
             step,
-            Link::plain(item.advice()),
+            Link::plain(item.advice()).styled(LinkStyle::Message),
         ];
         let action = exception(item, keep);
         let cells = cells.into_iter().map(|cell| vec![cell]).chain(action.is_none().then(Vec::new)).collect();

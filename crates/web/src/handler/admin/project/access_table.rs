@@ -1,70 +1,51 @@
 //! The table of who can read and write each environment.
 
-use std::collections::BTreeMap;
-
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app_governance::review::{Effective, Holder};
 
 use super::{Request, address};
+use crate::handler::access::wording;
 use crate::handler::admin::page_of;
 use crate::view::{AccessRow, AccessTable, HeldLevel, Link};
 
-/// The grants decide which rows can be changed, and the effective access what the cells say.
 pub(super) async fn build(
     request: &Request<'_>,
+    holders: &[Holder],
     links: Vec<Link>,
     page_address: &str,
 ) -> Result<AccessTable, AppError> {
-    let granted = request.ui.owners.access(&request.permit).await?;
-    let effective = request.ui.owners.effective_access(&request.permit).await?;
+    // The project's own logins and tokens have their own tab.
+    let credentials = request.ui.owners.credentials(&request.permit).await?;
+    let is_member =
+        |holder: &Holder| holder.is_changeable || credentials.iter().all(|own| own.full_name != holder.name);
+    let members = holders.iter().filter(|holder| !holder.access.is_empty() && is_member(holder));
+    let (members, next) = page_of(members.collect(), request.query.button("from"), page_address);
     let environments = Vec::from_iter(request.project.environments.iter().map(|it| it.name.clone()));
-    let mut rows = Rows { environments, by_name: BTreeMap::new() };
-    for member in &granted.members {
-        let held = HeldLevel { level: member.level, through: String::new() };
-        let row =
-            rows.add((member.kind, &member.name), member.known_as.as_deref(), &member.environment, held);
-        let query = [("do", "access"), ("kind", member.kind), ("name", member.name.as_str())];
-        row.change = member.is_removable.then(|| address(&request.project, &query));
-    }
-    for holder in &effective {
-        let is_machine = !matches!(holder.kind, "person" | "group");
-        // The project's own logins and tokens have their own tab.
-        if is_machine && granted.credentials.iter().any(|own| own.full_name == holder.name) {
-            continue;
-        }
-        let held = HeldLevel { level: holder.level, through: holder.through.join(", ") };
-        rows.add((holder.kind, &holder.name), holder.known_as.as_deref(), &holder.environment, held);
-    }
-    let Rows { environments, by_name } = rows;
-    let (rows, next) = page_of(by_name.into_values().collect(), request.query.button("from"), page_address);
+    let rows = members.into_iter().map(|holder| row(request, holder, &environments)).collect();
     Ok(AccessTable { environments, rows, links, next })
 }
 
-struct Rows {
-    environments: Vec<String>,
-    by_name: BTreeMap<(&'static str, String), AccessRow>,
+fn row(request: &Request<'_>, holder: &Holder, environments: &[String]) -> AccessRow {
+    let cell = |name: &String| holder.access.iter().find(|it| it.environment == *name);
+    let has_grant = holder.is_changeable && holder.access.iter().any(|it| it.granted.is_some());
+    let query = [("do", "access"), ("kind", holder.kind), ("name", holder.name.as_str())];
+    AccessRow {
+        name: holder.known_as.as_ref().unwrap_or(&holder.name).clone(),
+        kind: if holder.kind == "person" { String::new() } else { holder.kind.replace('-', " ") },
+        inactivity: holder.inactivity,
+        members: holder.members.as_ref().map(wording::members),
+        levels: environments.iter().map(|name| cell(name).map(|it| held(request, it))).collect(),
+        change: has_grant.then(|| address(&request.project, &query)),
+    }
 }
 
-impl Rows {
-    /// A direct grant needs no explanation, so it stays unless the level differs.
-    fn add(
-        &mut self,
-        (kind, name): (&'static str, &str),
-        known_as: Option<&str>,
-        environment: &str,
-        held: HeldLevel,
-    ) -> &mut AccessRow {
-        let row = self.by_name.entry((kind, name.to_owned())).or_insert_with(|| AccessRow {
-            name: known_as.unwrap_or(name).to_owned(),
-            kind: if kind == "person" { String::new() } else { kind.replace('-', " ") },
-            levels: vec![None; self.environments.len()],
-            change: None,
-        });
-        let column = self.environments.iter().position(|known| known == environment);
-        if let Some(cell) = column.and_then(|column| row.levels.get_mut(column))
-            && cell.as_ref().is_none_or(|known| known.level != held.level)
-        {
-            *cell = Some(held);
-        }
-        row
+/// A direct grant is mentioned only if the member also has other routes.
+fn held(request: &Request<'_>, access: &Effective) -> HeldLevel {
+    let granted = access.granted.filter(|_| !access.through.is_empty());
+    let granted = granted.map(|level| format!("their own grant of {level}"));
+    HeldLevel {
+        level: access.level,
+        until: wording::until(access, request.user.now),
+        through: Vec::from_iter(granted.into_iter().chain(access.through.iter().cloned())).join("; "),
     }
 }

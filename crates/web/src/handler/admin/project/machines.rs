@@ -22,7 +22,7 @@ const LEVELS: [(&str, &str); 2] = [("read", "Read"), ("write", "Read and write")
 const PREVIEWS: (&str, &str) = (PREVIEWS_LEVEL, "A preview for each pull request");
 
 pub(super) async fn fill(request: &Request<'_>, page: &mut AdminPage) -> Result<(), AppError> {
-    let credentials = request.ui.owners.access(&request.permit).await?.credentials;
+    let credentials = request.ui.owners.credentials(&request.permit).await?;
     let mut links = Vec::new();
     if !request.adopted().is_empty() {
         links.extend(LOGIN_PROVIDERS.map(|provider| {

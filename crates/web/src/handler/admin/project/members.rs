@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app_governance::owners::{Grantee, Member};
+use hyperion_vault_app_governance::owners::Grantee;
+use hyperion_vault_app_governance::projects::OwnerSummary;
+use hyperion_vault_app_governance::review::{Effective, Holder};
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::identity::IdentityKind;
 use hyperion_vault_pipeline::Call;
@@ -11,6 +13,7 @@ use hyperion_vault_pipeline::Call;
 use super::{Request, Tab, access_table, temporary};
 use crate::failure::HandlerResult;
 use crate::form::Form;
+use crate::handler::access::wording;
 use crate::handler::admin::invite;
 use crate::notice::{Notice, NoticeKind};
 use crate::view::{AdminPage, Block, Input, Link, LinkStyle, Row, Table};
@@ -27,11 +30,12 @@ pub(super) async fn fill(request: &Request<'_>, page: &mut AdminPage) -> Result<
         let may_invite = request.permit.is_admin() || request.project.owners_may_invite;
         links.extend(may_invite.then(|| request.link(invite::TITLE, &[("do", "invite")])));
     }
-    let table = access_table::build(request, links, &page.address).await?;
+    let holders = request.ui.owners.holders(&request.permit).await?;
+    let table = access_table::build(request, &holders, links, &page.address).await?;
     page.blocks.push(Block::Access(table));
     let temporary = temporary::table(request, &page.frame).await?;
     page.blocks.extend(temporary.map(Block::Table));
-    page.blocks.push(Block::Table(owners(request)));
+    page.blocks.push(Block::Table(owners(request, &holders)));
     let invitations = match request.project.owners_may_invite {
         true => "Owners may invite new people.",
         false => "Only an admin can invite new people.",
@@ -40,11 +44,22 @@ pub(super) async fn fill(request: &Request<'_>, page: &mut AdminPage) -> Result<
     Ok(())
 }
 
-fn owners(request: &Request<'_>) -> Table {
+/// Returns the owner's name, with a warning if they cannot act, and their kind.
+fn owner_row(owner: &OwnerSummary, kind: &str, holders: &[Holder]) -> Row {
+    let logins = Vec::from_iter(holders.iter().filter(|holder| holder.id == Some(owner.id)));
+    // One active login is enough.
+    let inactivity = logins.iter().map(|login| login.inactivity).min().unwrap_or(Some("no login"));
+    let name = [Link::plain(&owner.name)].into_iter().chain(inactivity.map(wording::inactivity));
+    let members = logins.first().and_then(|group| group.members.as_ref()).map(wording::members);
+    let kind = [kind.to_owned()].into_iter().chain(members).map(Link::plain);
+    Row { cells: vec![name.collect(), kind.collect()], action: None }
+}
+
+fn owners(request: &Request<'_>, holders: &[Holder]) -> Table {
     let is_admin = request.permit.is_admin();
     let rows = request.project.owners.iter().map(|owner| {
         let kind = if owner.kind == IdentityKind::Group { "group" } else { "person" };
-        let mut row = Row::new(Link::plain(&owner.name), [kind.to_owned()]);
+        let mut row = owner_row(owner, kind, holders);
         let remove = request
             .link("Remove", &[("do", "remove-owner"), ("kind", kind), ("name", &owner.id.to_string())]);
         row.cells.extend(is_admin.then(|| vec![remove.styled(LinkStyle::Button)]));
@@ -75,10 +90,10 @@ pub(super) fn grantee_inputs() -> Vec<Input> {
     ]
 }
 
-pub(super) fn level_inputs(request: &Request<'_>, held: &[Member]) -> Vec<Input> {
+pub(super) fn level_inputs(request: &Request<'_>, held: &[Effective]) -> Vec<Input> {
     let offered = request.adopted();
     let at = |level: &str| {
-        held.iter().filter(|member| member.level == level).map(|member| member.environment.clone()).collect()
+        held.iter().filter(|it| it.granted == Some(level)).map(|it| it.environment.clone()).collect()
     };
     vec![
         Input::choices("read", "Read", &offered, at("read")),
@@ -109,10 +124,10 @@ pub(super) async fn set_access(request: &Request<'_>, call: &mut Call) -> Handle
     let selected = request.query.button("name");
     let mut page = request.form_page(Tab::Access, "Give access", call);
     if let Some(name) = selected {
-        let mut held = request.ui.owners.access(&request.permit).await?.members;
-        held.retain(|member| {
-            member.is_removable && member.kind == request.query.text("kind") && member.name == name
-        });
+        let mut holders = request.ui.owners.holders(&request.permit).await?.into_iter();
+        let member =
+            holders.find(|it| it.is_changeable && it.kind == request.query.text("kind") && it.name == name);
+        let held = member.map(|member| member.access).unwrap_or_default();
         page.title = format!("Access of {name}");
         page.blocks.push(Block::Text("To take access away, clear its checkbox.".to_owned()));
         page.add_form("", level_inputs(request, &held), ("save", "Save"));

@@ -146,5 +146,5 @@ async fn end(
         return page.refuse(error, form, call);
     }
     let next = request.after_loss(listed.kind, &listed.name, &access).await;
-    request.ui.redirect_with_notice(call, &Notice::new(NoticeKind::Revoked, &described(Some(listed))), &next)
+    request.ui.redirect_with_notice(call, &Notice::new(NoticeKind::Ended, &described(Some(listed))), &next)
 }
