@@ -93,6 +93,7 @@ fn audit(criterion: &mut Criterion) {
         source: None,
         effect: None,
         retargeted: false,
+        uid: None,
         claimed: None,
         rights: Vec::new(),
         pass: None,

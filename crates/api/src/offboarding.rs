@@ -2,38 +2,63 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::access::OffboardingReport;
-
-/// The whole result of `POST /v1/admin/people/offboard`.
+/// The result of `POST /v1/admin/people/offboard`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Offboarding {
-    #[serde(flatten)]
-    pub report: OffboardingReport,
-    #[serde(default)]
+    pub name: String,
+    pub revoked_tokens: u64,
     pub ended_shares: u64,
-    #[serde(default)]
     pub ended_wrapped_responses: u64,
     /// The leases of the revoked tokens. Their credentials are revoked in the background.
-    #[serde(default)]
     pub queued_leases: u64,
     /// SSH user certificates. A server refuses them once it has fetched the revocation list.
-    #[serde(default)]
     pub revoked_certificates: u64,
-    /// `null` from older servers.
-    pub exposure: Option<ExposureReport>,
+    /// The secrets among the items of `exposure` that have, or may have, a value that the person saw.
+    pub secrets: Vec<KnownSecret>,
+    /// The names and accessors of the tokens among those items.
+    pub remaining_tokens: Vec<String>,
+    /// The nodes that did not report their latest requests.
+    pub unreachable_nodes: Vec<u64>,
+    /// Whether the list is incomplete for another reason.
+    pub partial: bool,
+    pub exposure: ExposureReport,
 }
 
-impl From<OffboardingReport> for Offboarding {
-    fn from(report: OffboardingReport) -> Offboarding {
-        Offboarding {
-            report,
-            ended_shares: 0,
-            ended_wrapped_responses: 0,
-            queued_leases: 0,
-            revoked_certificates: 0,
-            exposure: None,
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct KnownSecret {
+    pub mount: String,
+    pub name: String,
+    pub last_seen_at: String,
+    /// Whether the secret has since been deleted.
+    pub missing: bool,
+}
+
+/// Whether a person can still use what they saw or hold. The worst result comes first.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum OffboardingResult {
+    /// It is still in use.
+    ToChange,
+    /// The vault cannot tell whether it still works.
+    #[default]
+    Unknown,
+    /// The vault has rotated it, or an admin has confirmed it.
+    Settled,
+}
+
+impl OffboardingResult {
+    /// For people.
+    #[must_use]
+    pub const fn label(self) -> &'static str {
+        match self {
+            OffboardingResult::ToChange => "still to change",
+            OffboardingResult::Unknown => "unknown",
+            OffboardingResult::Settled => "settled",
         }
     }
 }
@@ -43,6 +68,9 @@ impl From<OffboardingReport> for Offboarding {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ExposureReport {
+    /// The worst result of any verdict, and at best `unknown` if there are `gaps`. Release 0.8.0 sends none.
+    #[serde(default)]
+    pub result: OffboardingResult,
     pub items: Vec<ExposedItem>,
     /// Identifies the items to revoke or rotate. Send it as `confirm` to do that. `null` if there are none.
     pub plan: Option<String>,
@@ -51,10 +79,9 @@ pub struct ExposureReport {
     /// What the vault cannot know.
     pub caveats: Vec<String>,
     /// The gaps that an admin has acknowledged. They are not in `gaps`.
-    #[serde(default)]
     pub acknowledged_gaps: Vec<String>,
-    /// One for each key that they saw, and for each other item that needs a step. `null` from older servers.
-    pub verdicts: Option<Vec<KeyVerdict>>,
+    /// One for each key that they saw, and for each other item that needs a step.
+    pub verdicts: Vec<KeyVerdict>,
 }
 
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -65,7 +92,7 @@ pub struct ExposedItem {
     pub id: String,
     /// For people, such as `secret` or `transit key`.
     pub kind: String,
-    /// The keys of a map that have, or may have, a value that the person saw.
+    /// The keys of a map that have a value that the person saw.
     pub keys: Vec<String>,
     pub last_seen_at: String,
     /// `current`, `unverified`, `superseded`, `missing` or `used`.
@@ -135,6 +162,8 @@ pub struct KeyVerdict {
     pub key: Option<String>,
     /// `unchanged`, `elsewhere`, `unknown`, `deleted`, `removed`, `changed` or `rotated`.
     pub verdict: String,
+    #[serde(default)]
+    pub result: OffboardingResult,
     /// Whether the vault has rotated the value, or an admin has confirmed it.
     pub settled: bool,
     pub advice: String,

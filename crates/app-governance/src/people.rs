@@ -17,11 +17,11 @@ mod exposure;
 mod findings;
 mod in_project;
 mod known_secrets;
+mod links;
 mod lookalikes;
 mod projects;
 mod route_items;
 mod settings;
-mod traces;
 mod uses;
 
 use std::sync::Arc;
@@ -43,6 +43,7 @@ pub use clean_up::{CleanUp, CleanedUp};
 pub use confirmations::{Confirmed, Selection};
 pub use exposure::{Exposure, Item, Place, State};
 pub use findings::Finding;
+pub use hyperion_vault_api::offboarding::OffboardingResult;
 pub use lookalikes::Lookalikes;
 pub use uses::{SecretReader, Usable, UseQuery, UseState, UsedItem, Uses};
 

@@ -8,7 +8,6 @@
 mod bundle;
 mod coverage;
 mod departure;
-mod export;
 mod facts;
 mod flush;
 mod fold;
@@ -36,7 +35,6 @@ use hyperion_vault_app::ports::{Entropy, Peers};
 use hyperion_vault_app::state::grants::GrantVerifier;
 use hyperion_vault_app::state::replica::{Replica, request};
 use hyperion_vault_audit::AuditLog;
-use hyperion_vault_core::state::table::facts::FACTS_SINCE;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_engine::Engine;
 use serde::{Deserialize, Serialize};
@@ -44,10 +42,9 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 pub use coverage::{Coverage, Gap, GapCause};
-pub use export::walk_unbundled;
 pub use facts::{
     Acquisition, AcquisitionEvent, Credential, CredentialHistory, Disclosed, Disclosure, Reader, Reading,
-    Seen, Span, Stamp, Transfer, TransferKind, Write,
+    SecretUid, Seen, Span, Stamp, Transfer, TransferKind, Write,
 };
 pub(crate) use missing::Missing;
 pub use query::Recorded;
@@ -115,10 +112,6 @@ impl AccessRecord {
     /// Returns the record, with every request that was answered before the call. The nodes that don't store their facts
     /// within `limit` are in [`Coverage::unreachable`]. The caller must authorize what it shows.
     pub async fn current(&self, limit: Duration) -> Result<Recorded, AppError> {
-        if limit > PAGE_WAIT {
-            // A cluster that was just upgraded is about to reach it.
-            self.parts.replica.wait_for_level(FACTS_SINCE).await?;
-        }
         let unreachable = self.flush_all(limit).await?;
         self.recorded(unreachable)
     }
@@ -158,7 +151,7 @@ impl AccessRecord {
             PeerRequest::Refresh => Box::pin(self.refresh()),
             PeerRequest::Leave => Box::pin(self.leave_permanently()),
         };
-        work.await.ok()
+        if self.is_available().ok()? { work.await.ok() } else { None }
     }
 
     /// Returns `None` if the request is not for the access record, or if it failed.
@@ -167,9 +160,9 @@ impl AccessRecord {
         serde_json::to_vec(&self.parts.replica.applied_index()).ok()
     }
 
-    /// Whether the cluster can store the record: every member supports it, and the keys that seal its rows exist.
+    /// Whether the cluster can store the record: it serves requests, and the keys that seal its rows exist.
     pub fn is_available(&self) -> Result<bool, AppError> {
-        let view = self.parts.replica.view();
-        Ok(meta::feature_level(&*view)? >= FACTS_SINCE && meta::key_ring(&*view)?.is_some())
+        let replica = &self.parts.replica;
+        Ok(replica.has_floor()? && meta::key_ring(&*replica.view())?.is_some())
     }
 }

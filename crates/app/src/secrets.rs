@@ -34,11 +34,7 @@ pub mod wrapping;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::name::Author;
-use hyperion_vault_core::secret::{Secret, VersionNumber};
-use hyperion_vault_core::state::HISTORY_SINCE;
-use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::secret::{Secret, SecretId, VersionNumber};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::SecretPayload;
 
@@ -76,6 +72,14 @@ pub struct OpenedSecret {
     pub version: VersionNumber,
     pub created_at: Timestamp,
     pub payload: SecretPayload,
+}
+
+impl OpenedSecret {
+    /// Identifies the version in the audit log.
+    #[must_use]
+    pub fn id_and_version(&self) -> (SecretId, VersionNumber) {
+        (self.secret.id, self.version)
+    }
 }
 
 /// Reads, writes, rotates and deletes secrets.
@@ -140,11 +144,5 @@ impl Secrets {
     #[must_use]
     pub fn deleted_retention(&self) -> Seconds {
         self.deleted_retention
-    }
-
-    /// Returns the author to record, or `None` until all members support authors.
-    fn author(&self, audit: &AuditContext) -> Result<Option<Author>, AppError> {
-        let are_known = meta::feature_level(&*self.replica.view())? >= HISTORY_SINCE;
-        Ok(audit.author().filter(|_| are_known))
     }
 }

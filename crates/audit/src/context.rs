@@ -16,6 +16,7 @@ use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::{Author, SecretName};
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::project::ProjectId;
+use hyperion_vault_core::secret::{SecretId, VersionNumber};
 use hyperion_vault_core::service_token::{Accessor, TokenSource};
 use hyperion_vault_core::state::ReserveUse;
 use hyperion_vault_core::state::rights::RightsChange;
@@ -25,7 +26,7 @@ use self::rights::Announced;
 use crate::reserve::Claim;
 use crate::{
     AccessEffect, AccessStep, Action, Actor, AuditError, AuditLog, BatchSecret, CertificateRecord, Claimant,
-    Event, Outcome, PassRecord,
+    Event, Outcome, PassRecord, Uid,
 };
 
 /// The outcome of an operation and, for a request, its HTTP status.
@@ -82,6 +83,7 @@ impl AuditContext {
             mount: None,
             secrets: Vec::new(),
             version: None,
+            uid: None,
             certificate: None,
             source: None,
             effect: None,
@@ -208,7 +210,8 @@ impl AuditContext {
 
     /// Sets the secrets requested by a batch. Their versions are set later by [`versions`](Self::versions).
     pub fn set_secrets(&mut self, names: &[SecretName]) {
-        let secrets = names.iter().map(|name| BatchSecret { name: name.to_string(), version: None });
+        let secrets =
+            names.iter().map(|name| BatchSecret { name: name.to_string(), version: None, uid: None });
         self.event.secrets = secrets.collect();
     }
 
@@ -220,7 +223,7 @@ impl AuditContext {
     /// Lists the credentials of a setting as the record's secrets. Those that the caller supplied have a version.
     pub fn set_supplied(&mut self, credentials: impl IntoIterator<Item = (String, Option<u64>)>) {
         self.event.secrets =
-            credentials.into_iter().map(|(name, version)| BatchSecret { name, version }).collect();
+            credentials.into_iter().map(|(name, version)| BatchSecret { name, version, uid: None }).collect();
         // The record of an earlier step does not cover this one.
         if self.event.secrets.iter().any(|secret| secret.version.is_some()) {
             self.recorded = None;
@@ -234,12 +237,32 @@ impl AuditContext {
             true => name.to_string(),
             false => FullPath::of(mount.path(), name.as_str()).to_string(),
         });
-        self.event.secrets = names.map(|name| BatchSecret { name, version: None }).collect();
+        self.event.secrets = names.map(|name| BatchSecret { name, version: None, uid: None }).collect();
     }
 
     /// Sets the secret version.
     pub fn version(&mut self, version: u64) {
-        self.event.version = Some(version);
+        (self.event.version, self.event.uid) = (Some(version), None);
+    }
+
+    /// Sets a version that the caller read or wrote, with the ID of its secret. Offboarding proves nothing without the ID.
+    pub fn version_of(&mut self, secret: SecretId, version: VersionNumber) {
+        (self.event.version, self.event.uid) = (Some(version.get()), Some(Uid(secret)));
+    }
+
+    /// Like [`version_of`](Self::version_of), for each secret of a batch in request order.
+    pub fn versions_of(&mut self, found: impl IntoIterator<Item = Option<(SecretId, VersionNumber)>>) {
+        for (secret, found) in self.event.secrets.iter_mut().zip(found) {
+            secret.version = found.map(|(_, version)| version.get());
+            secret.uid = found.map(|(id, _)| Uid(id));
+        }
+    }
+
+    /// Sets the IDs that a secret has before and after a move, whose two names are the record's secrets.
+    pub fn set_moved(&mut self, from: SecretId, to: SecretId) {
+        for (secret, id) in self.event.secrets.iter_mut().zip([from, to]) {
+            secret.uid = Some(Uid(id));
+        }
     }
 
     /// Sets the affected versions of a secret. Multiple versions are recorded as a list of name and version pairs.
@@ -247,9 +270,11 @@ impl AuditContext {
         match versions {
             [version] => self.version(*version),
             versions => {
-                let secrets = versions
-                    .iter()
-                    .map(|version| BatchSecret { name: name.to_string(), version: Some(*version) });
+                let secrets = versions.iter().map(|version| BatchSecret {
+                    name: name.to_string(),
+                    version: Some(*version),
+                    uid: None,
+                });
                 self.event.secrets = secrets.collect();
             }
         }
@@ -346,7 +371,7 @@ impl AuditContext {
 
     /// Discards the result of an attempt that changed nothing, before the operation runs again.
     pub fn restart(&mut self) {
-        (self.event.detail, self.event.version) = (None, None);
+        (self.event.detail, self.event.version, self.event.uid) = (None, None, None);
         self.event.retargeted = false;
         self.event.certificate = None;
         // The next record withdraws the step, unless the operation takes it again.

@@ -221,6 +221,7 @@ fn write_key(record: &Record, has_subject: bool, key: &mut Vec<u8>) {
     push(record.mount.as_deref().unwrap_or_default().as_bytes());
     push(record.name.as_deref().unwrap_or_default().as_bytes());
     push(&record.version.unwrap_or(0).to_le_bytes());
+    push(record.uid.as_ref().map_or(&[], |uid| uid.0.as_bytes()));
     match record.client.filter(|_| record.token().is_none()) {
         Some(IpAddr::V4(address)) => push(&address.to_ipv6_mapped().octets()),
         Some(IpAddr::V6(address)) => push(&address.octets()),
@@ -229,6 +230,7 @@ fn write_key(record: &Record, has_subject: bool, key: &mut Vec<u8>) {
     for secret in &record.secrets {
         push(secret.name.as_bytes());
         push(&secret.version.unwrap_or(0).to_le_bytes());
+        push(secret.uid.as_ref().map_or(&[], |uid| uid.0.as_bytes()));
     }
 }
 

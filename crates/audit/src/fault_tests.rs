@@ -140,6 +140,7 @@ fn event(name: String) -> Event {
         source: None,
         effect: None,
         retargeted: false,
+        uid: None,
         access: None,
         grants: Vec::new(),
         claimed: None,

@@ -21,7 +21,7 @@
 //! | `reach.rs`, `archive.rs` | how far back the log reaches, and the format of archived segments |
 //! | `access_class.rs`, `digest.rs`, `replay.rs` | the input of the access record |
 //! | `masking.rs` | credentials that were sent as names |
-//! | `export.rs` | this node's part of an export |
+//! | `export.rs` | this node's records of a period |
 //! | `verify.rs` | tamper detection |
 //! | `anchored_head.rs` | checks against an anchored head |
 //! | `stdout_copy.rs` | forwarding to stdout |
@@ -66,6 +66,7 @@ mod segment;
 mod shared;
 mod stdout_copy;
 mod syncer;
+mod uid;
 mod unarchived;
 mod unix_ms;
 mod unreported;
@@ -75,7 +76,7 @@ mod writer;
 #[cfg(test)]
 mod fault_tests;
 
-pub use access::{AccessStep, GivenGrant, GrantUse};
+pub use access::{AccessStep, GivenGrant, GrantUse, UseKind};
 pub use access_class::AccessClass;
 pub use action::{Action, EngineAction, Outcome, UnknownName};
 pub use anchored_head::contains_head;
@@ -87,8 +88,9 @@ pub use devices::DeviceFault;
 pub use digest::{Backlog, Digest, DigestEntry};
 pub use discard::{Discarded, find_discards};
 pub use error::{AuditError, AuditOpenError, LineError, Step};
-pub use export::{Enclosure, LinePage};
+pub use export::{Enclosure, LinePage, LineSelection};
 pub use hyperion_vault_audit_format::gap::{ANCHOR_INTERVAL_MAX, LogGap};
+pub use hyperion_vault_audit_format::period::{LogReader, Logs, OldestRecord};
 pub use log::{Appended, AuditLog, AuditStats};
 pub use query::{PAGE_RECORDS_DEFAULT, PAGE_RECORDS_MAX, Page, Query, query};
 pub use reach::{ArchiveState, Reach};
@@ -99,5 +101,6 @@ pub use record::{
 pub use replay::Replayed;
 pub use retention::DiskUse;
 pub use rights::{RightsItem, RightsRecord};
+pub use uid::Uid;
 pub use unreported::Loss;
 pub use verify::{ArchiveVerifier, Damage, Summary, VerifyError, verify};

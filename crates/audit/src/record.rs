@@ -16,6 +16,7 @@ use super::action::{Action, Outcome};
 use super::masking::mask_event;
 use super::rfc3339;
 use super::rights::RightsRecord;
+use super::uid::Uid;
 
 /// Maximum length of a client-supplied field, in characters. Exceeds all name limits, so only invalid names are
 /// truncated.
@@ -78,6 +79,9 @@ pub struct BatchSecret {
     pub name: String,
     /// The version accessed, or `None` if the secret was not found or the batch was rejected.
     pub version: Option<u64>,
+    /// Set for a secret that was returned, and for both ends of a move.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uid: Option<Uid>,
 }
 
 /// A certificate that the operation signed.
@@ -218,6 +222,8 @@ pub struct Event {
     pub secrets: Vec<BatchSecret>,
     /// Secret version, or `None` for a batch.
     pub version: Option<u64>,
+    /// The secret to which `version` belongs.
+    pub uid: Option<Uid>,
     /// Never set together with a batch.
     pub certificate: Option<Box<CertificateRecord>>,
     /// The rewrap pass that the operation started or finished.
@@ -263,6 +269,8 @@ pub struct Record {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<BatchSecret>,
     pub version: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uid: Option<Uid>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<Box<CertificateRecord>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -318,6 +326,7 @@ impl Record {
             mount: event.mount.map(truncate),
             secrets: event.secrets,
             version: event.version,
+            uid: event.uid,
             certificate: event.certificate.map(|certificate| Box::new(certificate.truncated())),
             pass: event.pass,
             status: event.status,
@@ -372,6 +381,7 @@ impl Record {
             mount: None,
             secrets: Vec::new(),
             version: None,
+            uid: None,
             certificate: None,
             source: None,
             effect: None,

@@ -22,7 +22,7 @@ const DISK_BYTES_MIN: u64 = 4 * ORDINARY_FLOOR_BYTES;
 const MEASURE_INTERVAL_MS: u64 = 100;
 /// Estimates of a record's size without its names, and of what each secret of a batch adds to its name.
 const RECORD_BYTES: usize = 1_024;
-const BATCH_ENTRY_BYTES: usize = 48;
+const BATCH_ENTRY_BYTES: usize = 88;
 
 /// What is known about an operation's right to the reserve.
 #[derive(Default)]

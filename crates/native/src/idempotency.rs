@@ -14,9 +14,7 @@ use crate::secrets::{request, response};
 use crate::{HandlerResult, NativeApi};
 
 pub(crate) async fn write_once(native: &NativeApi, endpoint: Endpoint, call: &mut Call) -> HandlerResult {
-    let Some(key) = call.idempotency_key().await? else {
-        return endpoints::dispatch(native, endpoint, call).await;
-    };
+    let key = call.idempotency_key().await?;
     set_idempotency_key(key);
     let receipt = match native.secrets.receipt(&key)? {
         Some(receipt) => receipt,
@@ -35,7 +33,7 @@ async fn replay(native: &NativeApi, endpoint: Endpoint, receipt: Receipt, call: 
     let principal = call.principal()?;
     let name = receipt.secret.name.clone();
     call.audit.set_name(name.as_str());
-    call.audit.version(receipt.secret.current.get());
+    call.audit.version_of(receipt.secret.id, receipt.secret.current);
     call.audit.detail("idempotent replay");
     let may_read = call.could_read(&principal, &name);
     // The first attempt has its own record, which shows a value that the caller supplied.
@@ -54,7 +52,7 @@ async fn replay(native: &NativeApi, endpoint: Endpoint, receipt: Receipt, call: 
         }
         Endpoint::RotateSecret => {
             let rotated = secrets.replay_rotate(principal.authorize(Action::Rotate, &name)?, receipt).await?;
-            call.audit.version(rotated.version.get());
+            call.audit.version_of(rotated.secret.id, rotated.version);
             return response::written(StatusCode::OK, rotated, may_read);
         }
         Endpoint::UpdateSecret => {

@@ -4,9 +4,10 @@ mod sign_off;
 
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
-use hyperion_vault_api::access::{ChangePasswordRequest, KnownSecretInfo, OffboardingReport, PersonRequest};
+use hyperion_vault_api::access::{ChangePasswordRequest, PersonRequest};
 use hyperion_vault_api::offboarding::{
-    CleanUpReport, CleanUpRequest, CleanUpStep, ExposedItem, ExposureReport, Offboarding, SeenInProject,
+    CleanUpReport, CleanUpRequest, CleanUpStep, ExposedItem, ExposureReport, KnownSecret, Offboarding,
+    SeenInProject,
 };
 use hyperion_vault_api::people::PERSON_HEADER;
 use hyperion_vault_api::text::SecretText;
@@ -30,7 +31,9 @@ use crate::access::subject_list;
 pub(crate) async fn list(review: &AccessReview, call: &mut Call) -> HandlerResult {
     let mut directory = review.directory(call.reviewer()?, Scope::Configured).await?;
     directory.subjects.retain(|subject| subject.kind == SubjectKind::Person);
-    Ok(respond::json(StatusCode::OK, &subject_list(&directory)))
+    let mut listing = subject_list(&directory);
+    listing.owned_projects = review.owned_projects(call.reviewer()?, &directory.subjects)?;
+    Ok(respond::json(StatusCode::OK, &listing))
 }
 
 pub(crate) async fn disable(people: &People, call: &mut Call) -> HandlerResult {
@@ -71,11 +74,7 @@ pub(crate) async fn seen(owners: &Owners, people: &People, call: &mut Call) -> H
 pub(crate) async fn offboard(people: &People, call: &mut Call) -> HandlerResult {
     let (caller, person) = requested(people, call).await?;
     let done = people.offboard(&caller, &person, &mut call.audit).await?;
-    let mut report = Offboarding::from(summary(&done));
-    (report.ended_shares, report.ended_wrapped_responses) = (done.ended_shares, done.ended_wrapped_responses);
-    report.revoked_certificates = done.revoked_certificates;
-    (report.queued_leases, report.exposure) = (done.queued_leases, Some(exposure_report(&done.exposure)));
-    Ok(respond::json(StatusCode::OK, &report))
+    Ok(respond::json(StatusCode::OK, &offboarding(done)))
 }
 
 pub(crate) async fn clean_up(people: &People, call: &mut Call) -> HandlerResult {
@@ -97,31 +96,33 @@ pub(crate) async fn clean_up(people: &People, call: &mut Call) -> HandlerResult 
     Ok(respond::json(StatusCode::OK, &report))
 }
 
-fn summary(Offboarded { name, revoked_tokens, exposure, .. }: &Offboarded) -> OffboardingReport {
-    let mut secrets = Vec::new();
-    let mut remaining_tokens = Vec::new();
+fn offboarding(done: Offboarded) -> Offboarding {
+    let mut report = Offboarding::default();
+    let exposure = done.exposure;
     for item in exposure.items.iter().filter(|item| !matches!(item.state, State::Superseded | State::Used)) {
         match item.place.clone() {
             Place::Secret { mount, name } | Place::Engine { mount, route: name } => {
-                secrets.push(KnownSecretInfo {
-                    mount,
-                    name,
-                    last_seen_at: rfc3339(item.at),
-                    missing: item.state == State::Missing,
-                });
+                let mut secret = KnownSecret::default();
+                secret.mount = mount;
+                secret.name = name;
+                secret.last_seen_at = rfc3339(item.at);
+                secret.missing = item.state == State::Missing;
+                report.secrets.push(secret);
             }
-            Place::Token(name) => remaining_tokens.push(name),
+            Place::Token(name) => report.remaining_tokens.push(name),
             Place::SecretId(_) | Place::SecondFactor(_) | Place::Project(_) => {}
         }
     }
-    OffboardingReport {
-        name: name.clone(),
-        revoked_tokens: *revoked_tokens,
-        secrets,
-        remaining_tokens,
-        unreachable_nodes: exposure.unreachable.iter().copied().collect(),
-        partial: exposure.is_partial(),
-    }
+    report.name = done.name;
+    report.revoked_tokens = done.revoked_tokens;
+    report.ended_shares = done.ended_shares;
+    report.ended_wrapped_responses = done.ended_wrapped_responses;
+    report.queued_leases = done.queued_leases;
+    report.revoked_certificates = done.revoked_certificates;
+    report.unreachable_nodes = exposure.unreachable.iter().copied().collect();
+    report.partial = exposure.is_partial();
+    report.exposure = exposure_report(&exposure);
+    report
 }
 
 fn exposure_report(exposure: &Exposure) -> ExposureReport {
@@ -130,7 +131,8 @@ fn exposure_report(exposure: &Exposure) -> ExposureReport {
     report.gaps = exposure.gaps();
     report.acknowledged_gaps.clone_from(&exposure.acknowledged_gaps);
     report.caveats = exposure.caveats();
-    report.verdicts = Some(exposure.findings.iter().map(sign_off::key_verdict).collect());
+    report.verdicts = exposure.findings.iter().map(sign_off::key_verdict).collect();
+    report.result = exposure.result();
     report
 }
 

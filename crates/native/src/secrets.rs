@@ -9,10 +9,12 @@ use std::slice;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use hyperion_vault_api::history::RollbackBody;
+use hyperion_vault_api::history::RollbackRequest;
 use hyperion_vault_api::layers::LAYERS_HEADER;
-use hyperion_vault_api::material::{ChangeSecretBody, CreateSecretBody, MERGE_PATCH_MEDIA_TYPE};
-use hyperion_vault_api::secrets::{BatchReadRequest, VerifyAnswer, VerifyRequest};
+use hyperion_vault_api::material::MERGE_PATCH_MEDIA_TYPE;
+use hyperion_vault_api::secrets::{
+    BatchReadRequest, CreateSecretRequest, UpdateSecretRequest, VerifyAnswer, VerifyRequest,
+};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::secrets::{SecretChange, Secrets, VerifyOutcome};
@@ -31,7 +33,7 @@ use crate::{HandlerResult, if_match, lookalike};
 pub(crate) async fn create(secrets: &Secrets, mounts: &SecretMounts, call: &mut Call) -> HandlerResult {
     call.principal()?;
     let [source] = call.query(["source"])?;
-    let body: CreateSecretBody = call.json().await?;
+    let body: CreateSecretRequest = call.json().await?;
     let principal = call.principal()?;
     let name = request::parse_name(&body.name, call)?;
     principal.authorize(Action::Create, &name)?;
@@ -89,7 +91,7 @@ pub(crate) async fn read(secrets: &Secrets, projects: &Projects, call: &mut Call
             opened.keys()?
         }
     };
-    call.audit.version(opened.version.get());
+    call.audit.version_of(opened.secret.id, opened.version);
     let mut response = response::value(StatusCode::OK, opened)?;
     if let Some(environment) = environment {
         describe_environment(environment, response.headers_mut())?;
@@ -106,7 +108,7 @@ pub(crate) async fn update(secrets: &Secrets, mounts: &SecretMounts, call: &mut 
         .authorize(Operation::Update, &name)
         .or_else(|denied| principal.authorize(Operation::UpdateMetadata, &name).or(Err(denied)))?;
     let expected = if_match::parse(&call.headers)?;
-    let body: ChangeSecretBody = call.json().await?;
+    let body: UpdateSecretRequest = call.json().await?;
     let principal = call.principal()?;
     if !sources.is_empty() && body.data.is_none() {
         return Err(AppError::Invalid("`source` needs the `data` that was copied from it".to_owned()).into());
@@ -135,7 +137,7 @@ pub(crate) async fn patch(secrets: &Secrets, mounts: &SecretMounts, call: &mut C
 pub(crate) async fn roll_back(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     permit(Action::Update, call)?;
     let expected = if_match::parse(&call.headers)?;
-    let body: RollbackBody = call.json().await?;
+    let body: RollbackRequest = call.json().await?;
     let permit = permit(Action::Update, call)?;
     let to = VersionNumber::new(body.version);
     let change = match body.key {
@@ -209,9 +211,9 @@ pub(crate) async fn batch_read(secrets: &Secrets, call: &mut Call) -> HandlerRes
     let permits = names.iter().map(|name| call.permit_read(&reader, name)).collect::<Result<Vec<_>, _>>()?;
     let opened = secrets.read_batch(permits).await?;
     call.confirm_reads(&reader, &names)?;
-    let versions: Vec<_> = opened.iter().map(|opened| Some(opened.as_ref()?.version.get())).collect();
+    let versions: Vec<_> = opened.iter().map(|opened| Some(opened.as_ref()?.id_and_version())).collect();
     let response = response::values(opened).await?;
-    call.audit.versions(versions);
+    call.audit.versions_of(versions);
     Ok(response)
 }
 

@@ -6,10 +6,7 @@ use serde_json::json;
 
 use super::retry::TimeoutClass;
 use super::{ApiRequest, Client, ClientError, Path, read_json, read_list, write};
-use crate::access::{
-    AccessAnswer, AccessReport, ChangePasswordRequest, ListedShare, OffboardingReport, SetupReport,
-    SetupRequest, ShareInfo, SubjectList, SubjectListing,
-};
+use crate::access::{AccessReport, ChangePasswordRequest, SetupReport, SetupRequest, ShareInfo, SubjectList};
 use crate::error::ErrorCode;
 use crate::history::ShareAnswer;
 use crate::offboarding::{CleanUpReport, CleanUpRequest, Offboarding};
@@ -27,52 +24,28 @@ fn for_person(action: &'static str, name: &str) -> ApiRequest {
 
 #[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
 impl Client {
-    /// `GET /v1/admin/access`: whether `who` may perform `action` on the secret, or without `who`, everyone who may.
-    pub async fn review_access(
-        &self,
-        who: Option<&str>,
-        action: &str,
-        name: &str,
-    ) -> Result<AccessReport, ClientError> {
-        Ok(self.check_access(who, action, name).await?.report)
-    }
-
-    /// Like [`Client::review_access`], and tells how the server understood `name`, which can be any path.
+    /// `GET /v1/admin/access`: whether `who` may perform `action` on `name`, which can be any path, or without `who`,
+    /// everyone who may.
     pub async fn check_access(
         &self,
         who: Option<&str>,
         action: &str,
         name: &str,
-    ) -> Result<AccessAnswer, ClientError> {
+    ) -> Result<AccessReport, ClientError> {
         let optional = [("who", who), ("mount", self.mount.as_deref())];
         let optional: Vec<_> = optional.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
         let path = Path::new("/v1/admin/access").with(&[("action", action), ("name", name)]).with(&optional);
         read_json(self.execute(scan(path)).await?).await
     }
 
-    /// `GET /v1/admin/access/holders?role=`.
-    pub async fn role_holders(&self, name: &str) -> Result<SubjectList, ClientError> {
-        Ok(self.holders("role", name).await?.list)
-    }
-
-    /// `GET /v1/admin/access/holders?policy=`.
-    pub async fn policy_holders(&self, name: &str) -> Result<SubjectList, ClientError> {
-        Ok(self.holders("policy", name).await?.list)
-    }
-
-    /// Lists the holders of a `role` or `policy`, with their known names and what only their old tokens hold.
-    pub async fn holders(&self, kind: &'static str, name: &str) -> Result<SubjectListing, ClientError> {
+    /// `GET /v1/admin/access/holders`: the holders of a `role` or `policy`.
+    pub async fn holders(&self, kind: &'static str, name: &str) -> Result<SubjectList, ClientError> {
         read_json(self.execute(scan(Path::new("/v1/admin/access/holders").with(&[(kind, name)]))).await?)
             .await
     }
 
     /// `GET /v1/admin/people`.
-    pub async fn list_people(&self) -> Result<SubjectList, ClientError> {
-        Ok(self.people().await?.list)
-    }
-
-    /// Like [`Client::list_people`], with their known names.
-    pub async fn people(&self) -> Result<SubjectListing, ClientError> {
+    pub async fn people(&self) -> Result<SubjectList, ClientError> {
         read_json(self.execute(scan(Path::new("/v1/admin/people"))).await?).await
     }
 
@@ -82,12 +55,7 @@ impl Client {
     }
 
     /// `POST /v1/admin/people/offboard`.
-    pub async fn offboard(&self, name: &str) -> Result<OffboardingReport, ClientError> {
-        Ok(self.offboard_in_detail(name).await?.report)
-    }
-
-    /// Like [`Client::offboard`], with all that the person may still know or hold.
-    pub async fn offboard_in_detail(&self, name: &str) -> Result<Offboarding, ClientError> {
+    pub async fn offboard(&self, name: &str) -> Result<Offboarding, ClientError> {
         read_json(self.execute(for_person("/offboard", name).allow_long()).await?).await
     }
 
@@ -118,30 +86,29 @@ impl Client {
         read_list(self.execute(ApiRequest::read(Path::new("/v1/shares"))).await?).await
     }
 
-    /// Like [`Client::list_shares`], with the secret that each holds.
-    pub async fn list_shares_with_secrets(&self) -> Result<Vec<ListedShare>, ClientError> {
-        read_list(self.execute(ApiRequest::read(Path::new("/v1/shares"))).await?).await
-    }
-
-    /// `POST /v1/shares?source=`: like [`Client::share`], for a value of the secret `source`. An older server does not
-    /// record the source.
-    pub async fn share_from(
+    /// `POST /v1/shares`: creates a one-time code for a value, which may be that of the secret `source`.
+    pub async fn share(
         &self,
-        source: &str,
         value: &SecretText,
         expires_in_secs: Option<u64>,
+        source: Option<&str>,
     ) -> Result<ShareAnswer, ClientError> {
-        let at = self.locate(source).await?;
-        if at.engine().is_none() {
+        let path = Path::new("/v1/shares");
+        let send = |path| {
+            self.execute(ApiRequest::once(Method::POST, path).with(write::share(value, expires_in_secs)))
+        };
+        if let Some(source) = source
+            && let at = self.locate(source).await?
+            && at.engine().is_none()
+        {
             let source = FullPath::of(at.client().mount(), at.name());
-            let path = Path::new("/v1/shares").with(&[("source", source.as_str())]);
-            let call = ApiRequest::once(Method::POST, path).with(write::share(value, expires_in_secs));
-            match self.execute(call).await {
+            match send(path.clone().with(&[("source", source.as_str())])).await {
+                // 0.8.0 does not record the source.
                 Err(error) if error.has_code(ErrorCode::UnknownParameter) => {}
                 result => return read_json(result?).await,
             }
         }
-        self.share(value, expires_in_secs).await
+        read_json(send(path).await?).await
     }
 
     /// `DELETE /v1/shares/{id}`.

@@ -139,10 +139,13 @@ impl People {
         let now = self.replica.settled_time()?;
         for ((mount, serial), found) in seen.certificates.iter().filter(|(_, found)| found.expires_at >= now)
         {
-            let path = evidence.current_path(mount, found.at);
-            let path = path.trim_matches('/');
+            let paths = evidence.links.mount_paths(mount);
+            let mut path = mount.trim_matches('/');
             let mut is_revoked = false;
-            for (mount, authority) in mounts.iter().filter(|(mount, _)| mount.path == path) {
+            for (mount, authority) in
+                mounts.iter().filter(|(it, _)| paths.contains(&format!("/{}/", it.path)))
+            {
+                path = &mount.path;
                 is_revoked |=
                     engine_rows::get(&*view, &mount.id, authority.certificates().table.id, serial)?.is_some();
             }

@@ -15,10 +15,10 @@ use minicbor::bytes::ByteArray;
 use sha2::{Digest, Sha256};
 
 use super::exposure::{Exposure, Place};
+use super::links::Links;
 use super::{Finding, Names, People};
-use crate::record::{Confirmation, Recorded, SignOff, Transfer, TransferKind, VersionMark};
+use crate::record::{Confirmation, Recorded, SignOff, VersionMark};
 use crate::review::Subject;
-use crate::review::routes::holdings::WRITE_DELAY_MAX;
 
 /// The most items, and the most keys, that a request can name.
 const SELECTORS_MAX: usize = 1_000;
@@ -26,12 +26,10 @@ const SELECTORS_MAX: usize = 1_000;
 const AUDITED_MAX: usize = 256;
 
 type KeyHash = Option<ByteArray<32>>;
-/// The moves of secrets and mounts by their source. The path of a mount ends with a slash.
-type Moves<'a> = BTreeMap<&'a str, Vec<&'a Transfer>>;
 
-/// The latest confirmation for each item and key of one person. Each is listed under every ID that its item has had
-/// since, so that it survives a move.
-pub(super) struct Confirmations(BTreeMap<String, BTreeMap<KeyHash, Confirmation>>);
+/// The confirmations about one person by item and key, oldest first. One that names a version is listed under every path
+/// that its secret may have, so that it survives a move. Another secret at such a path does not have that version.
+pub(super) struct Confirmations(BTreeMap<String, BTreeMap<KeyHash, Vec<Confirmation>>>);
 
 /// Which findings to confirm. The default selects all that the vault can neither prove nor disprove.
 #[derive(Clone, Copy, Default)]
@@ -54,33 +52,32 @@ pub struct Confirmed {
 }
 
 impl Confirmations {
-    pub(super) fn load(
-        recorded: &Recorded,
-        names: &Names,
-        transfers: &[Transfer],
-    ) -> Result<Confirmations, AppError> {
+    pub(super) fn load(recorded: &Recorded, names: &Names, links: &Links) -> Result<Confirmations, AppError> {
         let mut all = Vec::new();
         for person in names.record_keys() {
             all.extend(recorded.confirmations(&person)?);
         }
         all.sort_by(|one, other| one.sign_off.cmp(&other.sign_off));
-        let mut moves = Moves::new();
-        for moved in
-            transfers.iter().filter(|it| matches!(it.kind, TransferKind::Move | TransferKind::MountMove))
-        {
-            moves.entry(&moved.from).or_default().push(moved);
-        }
-        let mut by_item = BTreeMap::<_, BTreeMap<_, _>>::new();
+        let mut by_item = BTreeMap::<_, BTreeMap<_, Vec<_>>>::new();
         for confirmation in all {
-            for item in paths_since(&confirmation, &moves) {
-                by_item.entry(item).or_default().insert(confirmation.key, confirmation.clone());
+            let items = match confirmation.basis.current {
+                Some(_) => links.secret_paths(&confirmation.item),
+                None => BTreeSet::from([confirmation.item.clone()]),
+            };
+            for item in items {
+                by_item
+                    .entry(item)
+                    .or_default()
+                    .entry(confirmation.key)
+                    .or_default()
+                    .push(confirmation.clone());
             }
         }
         Ok(Confirmations(by_item))
     }
 
     pub(super) fn last_serial(&self) -> Option<u64> {
-        self.0.values().flat_map(BTreeMap::values).map(|one| one.sign_off.serial).max()
+        self.0.values().flat_map(BTreeMap::values).flatten().map(|one| one.sign_off.serial).max()
     }
 
     /// The versions that were current when keys of this secret were confirmed.
@@ -89,6 +86,7 @@ impl Confirmations {
             .get(&place.id())
             .into_iter()
             .flat_map(BTreeMap::values)
+            .flatten()
             .filter_map(|one| one.basis.current)
             .collect()
     }
@@ -96,36 +94,16 @@ impl Confirmations {
     /// Returns the sign-off that applies to a finding. A confirmation applies while the key has the same value and
     /// verdict, and the person has seen nothing more of it.
     pub(super) fn of(&self, finding: &Finding) -> Option<&SignOff> {
+        let has_same_value = |Confirmation { basis, .. }: &&Confirmation| {
+            basis.current == finding.basis.current
+                || basis.current.is_some_and(|version| finding.equal_versions.contains(&version))
+        };
         let Confirmation { verdict, basis, sign_off, .. } =
-            self.0.get(&finding.place.id())?.get(&key_hash(finding))?;
-        let has_same_value = basis.current == finding.basis.current
-            || basis.current.is_some_and(|version| finding.equal_versions.contains(&version));
+            self.0.get(&finding.place.id())?.get(&key_hash(finding))?.iter().rfind(has_same_value)?;
         let has_seen_more =
             !finding.basis.seen.is_subset(&basis.seen) || finding.basis.seen_at != basis.seen_at;
-        (!sign_off.is_withdrawn && *verdict == finding.verdict && has_same_value && !has_seen_more)
-            .then_some(sign_off)
+        (!sign_off.is_withdrawn && *verdict == finding.verdict && !has_seen_more).then_some(sign_off)
     }
-}
-
-/// Returns every path that the confirmed item has had since the confirmation. Paths that it has left are included,
-/// because a move can fail and a restore can undo it. If another secret has such a path, its version does not match the
-/// confirmation.
-fn paths_since(confirmation: &Confirmation, moves: &Moves<'_>) -> BTreeSet<String> {
-    let mut paths = BTreeSet::new();
-    // Ordered by the move that led to each path, so that its earliest arrival comes first.
-    let mut waiting = BTreeSet::from([(None, confirmation.item.clone())]);
-    while let Some((arrival, path)) = waiting.pop_first() {
-        if !paths.insert(path.clone()) {
-            continue;
-        }
-        let mounts = path.match_indices('/').filter_map(|(end, _)| path.get(..=end));
-        for &moved in mounts.chain([path.as_str()]).filter_map(|from| moves.get(from)).flatten() {
-            if Some(moved) > arrival && moved.at.time.plus(WRITE_DELAY_MAX) >= confirmation.sign_off.at {
-                waiting.insert((Some(moved), path.replacen(&moved.from, &moved.to, 1)));
-            }
-        }
-    }
-    paths
 }
 
 fn key_hash(finding: &Finding) -> KeyHash {
@@ -229,7 +207,7 @@ impl People {
         }
         self.replica.barrier().await?;
         let exposure = Box::pin(self.report(caller, (person, &names), &[], audit)).await?;
-        let sign_off = self.record.sign_off(caller, exposure.last_serial, selection.is_undo).await?;
+        let sign_off = self.record.sign_off(caller, exposure.last_serial, selection.is_undo)?;
         let selected = selection.select(&exposure.findings)?;
         let Some(plan) = plan else {
             audit.detail("dry run");

@@ -1,7 +1,7 @@
 //! Groups what was disclosed to a person by its kind (KV secrets, items of engines, certificates, wrapped responses and
 //! backups), and turns each kind into items of the offboarding list.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::Resolved;
@@ -15,7 +15,7 @@ use super::certificates::Unstored;
 use super::evidence::Evidence;
 use super::exposure::{Item, Place, State, Step};
 use super::{Finding, People};
-use crate::record::{Disclosed, Seen, Span, Stamp, Verdict};
+use crate::record::{Disclosed, SecretUid, Seen, Span, Stamp, Verdict};
 
 const BACKUP: &str =
     "Its values are encrypted. Make sure that they can use neither the master key nor a recovery key.";
@@ -28,7 +28,7 @@ const DOUBTFUL: &str = "It was seen with a credential that they may have, such a
 /// What was disclosed to a person, and when. Each path is the full path at the time of the disclosure.
 #[derive(Default)]
 pub(super) struct Disclosures {
-    pub secrets: BTreeMap<(String, Seen), Span>,
+    pub secrets: BTreeMap<(String, Option<SecretUid>, Seen), Span>,
     /// By the mount, the action and the item.
     pub engine_items: BTreeMap<(String, String, String), Span>,
     /// For each of the `engine_items` that issued credentials that the vault cannot revoke, when the last of them
@@ -43,7 +43,7 @@ pub(super) struct Disclosures {
 impl Disclosures {
     pub(super) fn note(&mut self, what: &Disclosed, seen: Seen, span: Span) {
         match what.clone() {
-            Disclosed::Secret(path) => widen(&mut self.secrets, (path, seen), span),
+            Disclosed::Secret(path, id) => widen(&mut self.secrets, (path, id, seen), span),
             Disclosed::EngineItem { mount, action, name } => {
                 let key = (mount, action, name);
                 if let Seen::ValidUntil(end) = seen {
@@ -82,7 +82,7 @@ impl People {
             let Ok(path) = FullPath::parse(&text) else { continue };
             let Resolved::Kv { mount, name } = self.secret_mounts.resolve(&path)? else { continue };
             let secret = FullPath::of(mount.path(), name.strip_prefix("data/").unwrap_or(name));
-            widen(&mut seen.secrets, (secret.to_string(), Seen::Unspecified), span);
+            widen(&mut seen.secrets, (secret.to_string(), None, Seen::Unspecified), span);
             seen.wrapped.remove(&text);
         }
         Ok(())
@@ -135,17 +135,6 @@ pub(super) fn with_doubtful(
         ..item
     }));
     (items, findings)
-}
-
-/// Changes the verdict `Rotated` to `Unchanged` for secrets whose old value is still in its grace period.
-pub(super) fn reopen_during_grace(findings: &mut [Finding], items: &[Item]) {
-    let accepted = items.iter().filter(|item| item.state == State::Superseded);
-    let accepted = BTreeSet::from_iter(accepted.map(|item| &item.place));
-    for finding in findings {
-        if finding.verdict == Verdict::Rotated && accepted.contains(&finding.place) {
-            finding.verdict = Verdict::Unchanged;
-        }
-    }
 }
 
 fn is_share(path: &str) -> bool {

@@ -3,8 +3,6 @@
 //!
 //! The code knows no particular engine. Each route declares what it discloses and how to replace that.
 
-use std::collections::BTreeMap;
-
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::policy::Principal;
@@ -22,6 +20,7 @@ const USED: &str = "They obtained results from it, but not its secret.";
 const MISSING: &str = "It is no longer in the vault. Make sure that its secret no longer works.";
 const UNREVOKED: &str = "Its lease has ended, but the vault has not removed it yet. It keeps trying, and \
     `hyperion-vault status` has the cause.";
+const MOVED: &str = "Several mounts have had the path at which they saw it. Replace it if in doubt.";
 const UNNAMED: &str = "The record may not name the item, so it can be any of its kind in this mount.";
 
 struct DisclosedItem<'a> {
@@ -42,30 +41,46 @@ impl People {
         seen: &Disclosures,
         audit: &mut AuditContext,
     ) -> Result<(Vec<Item>, Vec<Finding>), AppError> {
-        let mut latest = BTreeMap::new();
-        for (key @ (mount, action, name), span) in &seen.engine_items {
-            for at in [span.first, span.last] {
-                let path = evidence.current_path(mount, at);
-                let (first, time, valid_until) =
-                    latest.entry((path, action, name)).or_insert((at.time, at.time, None));
-                *first = at.time.min(*first);
-                *time = at.time.max(*time);
-                *valid_until = seen.expiries.get(key).copied().max(*valid_until);
-            }
-        }
         let mut items = self.unrevoked_accounts(evidence, seen).await?;
         let mut findings = Vec::new();
-        for ((mount, action, name), (first, at, valid_until)) in latest {
+        for (key @ (mount, action, name), span) in &seen.engine_items {
             let Some((engine, route)) = self.disclosing_route(action) else { continue };
-            let disclosed = DisclosedItem { engine, route, mount: mount.trim_matches('/'), name, at };
-            items.extend(self.engine_item(caller, &disclosed, audit).await?);
-            if self.was_replaced(&disclosed, first, audit).await? {
-                findings.push(Finding::whole(disclosed.place(), Verdict::Changed, Some(at)));
+            let at = span.last.time;
+            let mounts = self.possible_mounts(evidence, mount, engine)?;
+            for mount in &mounts {
+                let disclosed = DisclosedItem { engine, route, mount, name, at };
+                let mut item = self.engine_item(caller, &disclosed, audit).await?;
+                if let Some(item) = item.as_mut().filter(|item| mounts.len() > 1 && item.state != State::Used)
+                {
+                    (item.state, item.step, item.advice) = (State::Unverified, Step::Manual, MOVED);
+                }
+                items.extend(item);
+                if self.was_replaced(&disclosed, span.first.time, audit).await? {
+                    findings.push(Finding::whole(disclosed.place(), Verdict::Changed, Some(at)));
+                }
+                let valid_until = seen.expiries.get(key).filter(|end| **end > self.replica.present_time());
+                items.extend(valid_until.map(|end| disclosed.expiring(*end)));
             }
-            let valid_until = valid_until.filter(|end| *end > self.replica.present_time());
-            items.extend(valid_until.map(|end| disclosed.expiring(end)));
         }
         Ok((items, findings))
+    }
+
+    /// Returns the paths of the engine's mounts that may once have been at `recorded`, or that path if there are none.
+    fn possible_mounts(
+        &self,
+        evidence: &Evidence,
+        recorded: &str,
+        engine: &dyn Engine,
+    ) -> Result<Vec<String>, AppError> {
+        let mut paths = Vec::new();
+        for path in evidence.links.mount_paths(recorded) {
+            let mount = self.engines.mounted_at(path.trim_matches('/'))?;
+            paths.extend(mount.filter(|mount| mount.kind == engine.kind()).map(|mount| mount.path));
+        }
+        if paths.is_empty() {
+            paths.push(recorded.trim_matches('/').to_owned());
+        }
+        Ok(paths)
     }
 
     /// Whether the item's secret was replaced after `first`, when the person first saw it. They may have seen the
@@ -103,11 +118,12 @@ impl People {
             };
             let at = span.last.time;
             let period = span.first.time.minus_ms(WRITE_DELAY_MAX.get() * 1_000)..=at.plus(WRITE_DELAY_MAX);
-            issuers.push((mount.as_str(), name.as_str(), period));
-            let mount = evidence.current_path(mount, span.last);
-            let disclosed = DisclosedItem { engine, route, mount: mount.trim_matches('/'), name, at };
-            let item = disclosed.item(State::Current, Step::Manual, UNREVOKED);
-            items.push(Item { kind: format!("account from {}", item.kind), ..item });
+            for path in &self.possible_mounts(evidence, mount, engine)? {
+                issuers.push((mount.as_str(), name.as_str(), period.clone()));
+                let disclosed = DisclosedItem { engine, route, mount: path, name, at };
+                let item = disclosed.item(State::Current, Step::Manual, UNREVOKED);
+                items.push(Item { kind: format!("account from {}", item.kind), ..item });
+            }
         }
         let late = self.engines.have_late_leases(&issuers).await?;
         Ok(items.into_iter().zip(late).filter_map(|(item, is_late)| is_late.then_some(item)).collect())

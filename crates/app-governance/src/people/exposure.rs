@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use hyperion_vault_api::offboarding::OffboardingResult;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::engines::EngineMount;
 use hyperion_vault_app::error::AppError;
@@ -229,16 +230,20 @@ impl Exposure {
         (!ids.is_empty()).then(|| revision::of(ids.join("\n").as_bytes()))
     }
 
-    /// Returns the warnings that do not make the list count as incomplete. They include the number of open findings,
-    /// because older clients show the warnings but not the findings.
+    /// Returns the worst result of any finding. An incomplete list is never settled.
+    #[must_use]
+    pub fn result(&self) -> OffboardingResult {
+        let best =
+            if self.gaps().is_empty() { OffboardingResult::Settled } else { OffboardingResult::Unknown };
+        self.findings.iter().map(Finding::result).fold(best, Ord::min)
+    }
+
+    /// Returns the warnings that do not make the list count as incomplete.
     #[must_use]
     pub fn caveats(&self) -> Vec<String> {
-        let open = self.findings.iter().filter(|one| !one.is_settled() && !one.verdict.is_in_use()).count();
-        let open =
-            (open > 0).then(|| format!("values that may still work, and that nobody has confirmed: {open}"));
         let gaps =
             self.acknowledged_gaps.iter().map(|gap| format!("the list may be incomplete, because {gap}"));
-        [Exposure::CAVEAT.to_owned()].into_iter().chain(gaps).chain(open).collect()
+        [Exposure::CAVEAT.to_owned()].into_iter().chain(gaps).collect()
     }
 
     /// Says why the list is incomplete.
@@ -251,8 +256,7 @@ impl Exposure {
             .collect()
     }
 
-    /// Whether the list has a gap other than the unreachable nodes. The oldest clients read only this flag and
-    /// [`Exposure::unreachable`].
+    /// Whether the list has a gap other than the unreachable nodes.
     #[must_use]
     pub fn is_partial(&self) -> bool {
         self.gaps().len() > self.unreachable.len()
@@ -283,6 +287,7 @@ impl People {
         items.extend(self.valid_certificates(names, evidence, audit).await?);
         items.extend(self.route_items(caller, person, &evidence.usable)?);
         items.extend(self.outside_credentials(&evidence.holdings)?);
+        items.extend(self.added_destinations(names)?);
         items.extend(Box::pin(self.untraced_credentials(names, evidence, &items)).await?);
         items.extend(self.created_factors(names, &evidence.holdings).await?);
         let mut exposure = Exposure::new(items, findings, evidence);

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use hyperion_vault_api::offboarding::OffboardingResult;
 use hyperion_vault_core::time::Timestamp;
 
 use super::evidence::Evidence;
@@ -80,6 +81,17 @@ impl Finding {
     #[must_use]
     pub fn is_settled(&self) -> bool {
         self.verdict == Verdict::Rotated || self.confirmed.is_some()
+    }
+
+    #[must_use]
+    pub fn result(&self) -> OffboardingResult {
+        if self.is_settled() {
+            OffboardingResult::Settled
+        } else if self.verdict.is_in_use() {
+            OffboardingResult::ToChange
+        } else {
+            OffboardingResult::Unknown
+        }
     }
 
     /// Returns `None` for an item that needs no step, or whose keys have their own findings.

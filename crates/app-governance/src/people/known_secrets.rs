@@ -1,95 +1,75 @@
 //! Finds the KV secrets, and the keys of maps, that still have a value that a person saw.
 //!
-//! The access record says which versions the person saw, and `traces.rs` follows those through moves and copies. This
-//! module decrypts the versions, and compares the hashes of their values with those of the current versions. For
-//! example, Ada read version 3 of a map, and version 4 changed only `DB_PASSWORD`. She still knows every other key.
+//! The access record has the ID of each secret that the person saw, and the number of the version. This module decrypts
+//! that version, and compares the hashes of its values with the current values of the *group*: the secrets that
+//! recorded moves and copies connect with it. For example, Ada read version 3 of a map, and version 4 changed only
+//! `DB_PASSWORD`. She still knows every other key.
 //!
-//! If a version that they saw is gone, the nearest stored version stands in for it, and a match counts as unverified.
+//! If the version cannot be identified, because it is gone or its record has no ID, the whole group is unknown.
 
-mod copies;
 mod environments;
+mod history;
 mod verdicts;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::mounts::Resolved;
-use hyperion_vault_app::ports::View;
 use hyperion_vault_app::secrets::digests::Digests;
-use hyperion_vault_core::full_path::FullPath;
-use hyperion_vault_core::history::{VersionMetadata, VersionState};
 use hyperion_vault_core::policy::{Operation, Principal};
-use hyperion_vault_core::secret::{Secret, SecretFormat, SecretKind, VersionNumber};
-use hyperion_vault_core::state::table::{secrets, versions};
-use hyperion_vault_core::time::{Seconds, Timestamp};
+use hyperion_vault_core::secret::VersionNumber;
+use hyperion_vault_core::time::Timestamp;
 
-use self::copies::{RelatedSecret, suspect_copies};
 use self::environments::ProjectSearch;
+use self::history::SecretHistory;
 use self::verdicts::Results;
-use super::confirmations::Confirmations;
-use super::disclosures::{Disclosures, reopen_during_grace};
+use super::disclosures::Disclosures;
 use super::evidence::Evidence;
 use super::exposure::{Item, Place, State, Step};
-use super::traces::{FirstAndLast, Trace, related_groups};
 use super::{Finding, People};
-use crate::record::{Seen, VersionMark};
-use crate::review::routes::holdings::WRITE_DELAY_MAX;
+use crate::record::{SecretUid, Seen, Span, Transfer};
 
-/// A disclosure that names no version may refer to one that was created up to this long after it.
-const UNSPECIFIED_SLACK: Seconds = Seconds::new(2);
-/// Stands for a version that cannot be identified, and may be the current one.
-const UNKNOWN_VERSION: u64 = u64::MAX;
+/// The hashes of values.
+type Hashes = BTreeSet<[u8; 32]>;
 
-/// A stored secret with its history, and what is known about the versions that the person saw.
-struct SecretHistory {
-    /// The caller, in the secret's mount.
-    caller: Principal,
-    secret: Secret,
-    /// Oldest first.
-    versions: Vec<VersionMetadata>,
-    /// The versions that the person saw. The flag is set if they only patched the version, and so know only the keys
-    /// that it changed.
-    seen: BTreeSet<(u64, bool)>,
-    /// The versions whose values they may have seen elsewhere: in an earlier secret at this path, or in a version that
-    /// is gone.
-    suspected: BTreeSet<(u64, bool)>,
-    rollbacks: BTreeSet<u64>,
-    /// The hashes of the current version, once it has been decrypted.
-    current: Option<Digests>,
-    /// The versions whose values were erased.
-    destroyed: Vec<VersionMetadata>,
-    /// Whether the secret or its mount limits the number of past versions. The limit may once have been zero, which
-    /// also removes versions that a user supplied.
-    has_limit: bool,
-    /// Whether the secret's rotation target is known never to have changed.
-    has_same_target: bool,
-    /// Whether the person saw it only after the upgrade since which rotations keep the versions that a user supplied.
-    is_seen_since_upgrade: bool,
-    /// The hashes of what they saw, for each version of `seen` that is still stored.
-    seen_values: BTreeMap<u64, Digests>,
-    /// The hashes of the versions that were current when an admin confirmed a finding.
-    confirmed: BTreeMap<VersionMark, Digests>,
-    /// When they saw a secret that had the path before this one.
-    predecessor_seen_at: Option<Timestamp>,
+/// The requests that showed the person one part of one secret.
+struct Sighting<'a> {
+    /// The full path at that time.
+    path: &'a str,
+    id: Option<SecretUid>,
+    part: Seen,
+    span: Span,
 }
 
-/// A secret that may hold a value that the person saw. `at` is when they last saw any related secret.
-struct Candidate {
-    place: Place,
-    stored: SecretHistory,
-    at: Timestamp,
-}
-
-/// The hashes of the values that a person saw in a secret and its copies.
+/// The secrets that moves and copies connect, and what the person knows of them.
 #[derive(Default)]
-struct SeenHashes {
-    certain: BTreeSet<[u8; 32]>,
-    /// The values that they may have seen, such as those of the nearest stored version if the one that they saw is
-    /// gone.
-    possible: BTreeSet<[u8; 32]>,
-    /// Whether a version that they saw could not be decrypted.
-    is_partial: bool,
+struct Group {
+    paths: BTreeSet<String>,
+    /// The secrets that are stored at those paths, followed by the deleted ones.
+    secrets: Vec<SecretHistory>,
+    has_copies: bool,
+    is_retargeted: bool,
+    known: Hashes,
+    /// When they last saw a version that cannot be identified.
+    unknown_at: Option<Timestamp>,
 }
+
+/// Decrypts versions with the caller's rights, and hashes their values. A version that cannot be read is no error,
+/// because offboarding must work even then.
+struct Comparison<'a> {
+    people: &'a People,
+    caller: &'a Principal,
+    evidence: &'a Evidence,
+    now: Timestamp,
+    /// Since when changes of rotation targets are recorded.
+    proofs_since: Timestamp,
+    /// Cleared when the KMS fails, so that the request waits for it only once.
+    is_kms_available: bool,
+    projects: ProjectSearch,
+    results: Results,
+}
+
+/// The caller may not read a version, or it can't be decrypted.
+struct Unreadable;
 
 impl People {
     /// Returns the items and findings for the KV secrets in `seen`. Only secrets whose current full path passes
@@ -101,174 +81,189 @@ impl People {
         seen: &Disclosures,
         is_included: &(dyn Fn(&str) -> bool + Sync),
     ) -> Result<(Vec<Item>, Vec<Finding>), AppError> {
-        let mut results = Results::default();
-        let mut comparison =
-            Comparison { people: self, confirmations: &evidence.confirmations, is_kms_available: true };
-        let mut project_search = ProjectSearch::new(self.projects.all(&self.replica.view())?);
-        let now = self.replica.now(&self.replica.view())?;
-        let proofs_since = evidence.recorded.proofs_since()?;
-        for mut group in related_groups(evidence, seen) {
-            group.retain(|trace| is_included(&trace.path));
-            let at = group.iter().flat_map(Trace::last_seen).max().unwrap_or_default();
-            let mut known = SeenHashes::default();
-            let mut related_secrets = Vec::new();
-            for trace in &group {
-                let (place, stored) = self.locate(caller, trace, proofs_since)?;
-                let project = Box::pin(project_search.collect_from_deleted(
-                    &mut comparison,
-                    caller,
-                    trace,
-                    stored.as_ref(),
-                ))
-                .await?;
-                if stored.is_none() && !trace.seen.is_empty() {
-                    results.items.push(item(place.clone(), at, State::Missing));
-                }
-                related_secrets.push(RelatedSecret {
-                    trace,
-                    project,
-                    candidate: stored.map(|stored| Candidate { place, stored, at }),
-                });
-            }
-            suspect_copies(&mut related_secrets, &project_search, &evidence.holdings);
-            let mut candidates =
-                Vec::from_iter(related_secrets.into_iter().filter_map(|related| related.candidate));
-            for Candidate { place, stored, .. } in &mut candidates {
-                comparison.decrypt_current(stored, place).await;
-                if comparison.collect_seen_hashes(stored, &mut known).await.is_err() {
-                    stored.current = None;
-                    known.is_partial = true;
-                }
-            }
-            for candidate in project_search.defer(candidates, &known) {
-                results.add(&candidate, candidate.assess(&known, now), &known);
-            }
-        }
-        Box::pin(project_search.assess(&mut comparison, now, &mut results)).await?;
-        let (items, mut findings) = results.finish(&comparison);
-        reopen_during_grace(&mut findings, &items);
-        Ok((items, findings))
-    }
-
-    /// Returns the place of a trace, and the secret that is stored there unless it is known to be a newer one.
-    fn locate(
-        &self,
-        caller: &Principal,
-        trace: &Trace,
-        proofs_since: Timestamp,
-    ) -> Result<(Place, Option<SecretHistory>), AppError> {
-        let path = FullPath::parse(&trace.path).ok();
-        let Some(Resolved::Kv { mount, name }) =
-            path.as_ref().map(|path| self.secret_mounts.resolve(path)).transpose()?
-        else {
-            let (mount, name) = trace.path.trim_start_matches('/').split_once('/').unwrap_or_default();
-            return Ok((Place::Secret { mount: mount.to_owned(), name: name.to_owned() }, None));
-        };
-        let place = Place::Secret { mount: mount.path().to_owned(), name: name.to_owned() };
-        let view = self.replica.view();
-        let secret = mount.name(name).ok().map(|name| secrets::get(&*view, &name)).transpose()?.flatten();
-        let Some(secret) = secret else { return Ok((place, None)) };
-        let is_newer = secret.created_at > trace.known_at.plus(WRITE_DELAY_MAX);
-        // A newer secret has the name now, unless its creation time may come from a clock that was ahead.
-        if is_newer && secret.created_at > self.replica.misdated_until()? {
-            return Ok((place, None));
-        }
-        let mut stored = self.with_history(&view, Principal { mount, ..caller.clone() }, secret)?;
-        stored.seen = version_numbers(trace.last_seen_by_part(), &stored.versions);
-        if is_newer && !stored.seen.is_empty() {
-            stored.seen = [(UNKNOWN_VERSION, false)].into();
-        }
-        let created_at = stored.created_at();
-        let mut former = trace.former.clone();
-        former.retain(|_, left_at| created_at <= *left_at);
-        stored.suspected = version_numbers(former.into_iter(), &stored.versions);
-        stored.rollbacks.clone_from(&trace.rollbacks);
-        stored.has_same_target = created_at >= proofs_since && !trace.is_retargeted;
-        stored.is_seen_since_upgrade =
-            trace.last_seen().chain(trace.first_seen_at).all(|at| at >= proofs_since);
-        // A secret that was moved or copied to the path can be older than the one that they saw there.
-        let displaced_seen_at = trace.first_seen_at.filter(|_| trace.is_displaced);
-        stored.predecessor_seen_at = stored.predecessor_seen_in(trace).or(displaced_seen_at);
-        Ok((place, Some(stored)))
-    }
-
-    fn with_history(
-        &self,
-        view: &View,
-        caller: Principal,
-        secret: Secret,
-    ) -> Result<SecretHistory, AppError> {
-        let history = versions::history(&**view, &secret, self.replica.now(view)?)?;
-        let versions_max =
-            history.settings.versions_max.or(self.secret_mounts.settings(&caller.mount)?.versions_max);
-        let mut all = history.versions;
-        all.retain(|version| version.number <= secret.current);
-        let (destroyed, versions) = all.into_iter().partition(|version| version.is_destroyed);
-        Ok(SecretHistory {
+        let mut comparison = Comparison {
+            people: self,
             caller,
-            secret,
-            versions,
-            destroyed,
-            has_limit: versions_max.is_some(),
-            has_same_target: false,
-            is_seen_since_upgrade: false,
-            seen: BTreeSet::new(),
-            suspected: BTreeSet::new(),
-            rollbacks: BTreeSet::new(),
-            current: None,
-            seen_values: BTreeMap::new(),
-            confirmed: BTreeMap::new(),
-            predecessor_seen_at: None,
-        })
+            evidence,
+            now: self.replica.now(&self.replica.view())?,
+            proofs_since: evidence.recorded.proofs_since()?,
+            is_kms_available: true,
+            projects: ProjectSearch::new(self.projects.all(&self.replica.view())?),
+            results: Results::default(),
+        };
+        let mut by_path = BTreeMap::<_, Vec<_>>::new();
+        for ((path, id, part), span) in &seen.secrets {
+            by_path.entry(path).or_default().push(Sighting { path, id: *id, part: *part, span: *span });
+        }
+        while let Some((path, mut sightings)) = by_path.pop_first() {
+            let group = comparison.load(path, is_included)?;
+            sightings.extend(group.paths.iter().filter_map(|path| by_path.remove(path)).flatten());
+            Box::pin(comparison.compare(group, &sightings)).await?;
+        }
+        Box::pin(comparison.search_projects()).await?;
+        Ok(comparison.results.finish(&evidence.confirmations, comparison.is_kms_available))
     }
 }
-
-/// Converts what the person saw into version numbers, each with whether they only patched that version.
-fn version_numbers(
-    parts: impl Iterator<Item = (Seen, Timestamp)>,
-    versions: &[VersionMetadata],
-) -> BTreeSet<(u64, bool)> {
-    let of_part = |(part, at): (Seen, Timestamp)| match part {
-        Seen::Version(number) => vec![(number, false)],
-        Seen::Patch(number) => vec![(number, true)],
-        Seen::ValidUntil(_) => Vec::new(),
-        // No version is numbered 0, so it stands for those that are gone.
-        Seen::Unspecified => {
-            let existing = versions.iter().filter(|version| version.created_at <= at.plus(UNSPECIFIED_SLACK));
-            existing.map(|version| (version.number.get(), false)).chain([(0, false)]).collect()
-        }
-    };
-    parts.flat_map(of_part).collect()
-}
-
-/// Decrypts versions with the caller's rights, and hashes their values. A version that cannot be read is no error,
-/// because offboarding must work even then.
-struct Comparison<'a> {
-    people: &'a People,
-    confirmations: &'a Confirmations,
-    /// Cleared when the KMS fails, so that the request waits for it only once.
-    is_kms_available: bool,
-}
-
-/// The caller may not read a version, or it can't be decrypted.
-struct Unreadable;
 
 impl Comparison<'_> {
-    async fn digests(&mut self, stored: &SecretHistory, number: u64) -> Result<Option<Digests>, Unreadable> {
-        if number == stored.secret.current.get() && stored.current.is_some() {
-            return Ok(stored.current.clone());
+    fn load(&self, path: &str, is_included: &dyn Fn(&str) -> bool) -> Result<Group, AppError> {
+        let links = &self.evidence.links;
+        let mut group = Group { paths: links.group(path), ..Group::default() };
+        for path in &group.paths {
+            group.has_copies |= links.copy_destinations.contains(path);
+            group.is_retargeted |= links.retargeted.contains(path);
+            if is_included(path) {
+                group.secrets.extend(self.people.secrets_at(self.caller, path)?);
+            }
         }
-        let permit = stored
-            .caller
-            .authorize(Operation::Read, &stored.secret.name.visible())
-            .ok()
-            .filter(|_| self.is_kms_available);
-        let digests = self
-            .people
-            .secrets
-            .digests(&permit.ok_or(Unreadable)?, &stored.secret.name, VersionNumber::new(number))
-            .await;
-        digests.map_err(|error| {
+        group.secrets.sort_by_key(|stored| stored.secret.is_deleted());
+        Ok(group)
+    }
+
+    async fn compare(&mut self, mut group: Group, sightings: &[Sighting<'_>]) -> Result<(), AppError> {
+        let at = sightings.iter().map(|sighting| sighting.span.last.time).max().unwrap_or_default();
+        for stored in group.secrets.iter_mut().filter(|stored| !stored.secret.is_deleted()) {
+            self.decrypt_current(stored).await;
+        }
+        for sighting in sightings {
+            if !self.identify(&mut group, sighting).await? {
+                group.unknown_at = group.unknown_at.max(Some(sighting.span.last.time));
+            }
+        }
+        let (deleted, live): (Vec<_>, Vec<_>) =
+            group.secrets.into_iter().partition(|stored| stored.secret.is_deleted());
+        let links = &self.evidence.links;
+        let live_paths = BTreeSet::from_iter(live.iter().map(|stored| stored.place.id()));
+        for copy in group.paths.intersection(&links.copy_destinations) {
+            if links.secret_paths(copy).is_disjoint(&live_paths) {
+                self.results.items.push(item(self.people.place_of(copy)?, at, State::Missing));
+            }
+        }
+        for stored in deleted.iter().filter(|stored| stored.is_seen) {
+            self.results.items.push(item(stored.place.clone(), at, State::Missing));
+        }
+        self.projects.inform(deleted.iter().filter(|stored| stored.is_seen).chain(&live), &group.known, at);
+        for stored in live {
+            let stored = SecretHistory { at, unknown_at: group.unknown_at, ..stored };
+            if let Some(stored) = self.projects.defer(stored) {
+                self.results.add(&stored, &group.known, self.now);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds what a sighting showed to the group. Returns whether that is exactly known, or was provably rotated.
+    async fn identify(&mut self, group: &mut Group, sighting: &Sighting<'_>) -> Result<bool, AppError> {
+        let last = sighting.span.last.time;
+        let (positions, last_path) = self.find(group, sighting);
+        if positions.is_empty() {
+            self.results.items.push(item(self.people.place_of(&last_path)?, last, State::Missing));
+        }
+        let mut is_identified = false;
+        let mut is_comparable = !positions.is_empty();
+        for position in positions {
+            let Some(stored) = group.secrets.get_mut(position) else { continue };
+            stored.is_seen = true;
+            let is_rotated = !group.has_copies && self.is_rotated(stored, sighting, group.is_retargeted);
+            let seen = self.see(stored, sighting, is_rotated).await;
+            group.known.extend(stored.seen.values().flat_map(|seen| &seen.values).map(|(_, hash)| hash));
+            is_identified |= matches!(seen, Ok(true));
+            is_comparable &= seen.is_ok();
+        }
+        if !is_comparable && let Some((caller, name)) = self.people.locate(self.caller, &last_path)? {
+            self.projects.doubt(&caller, &name, last);
+        }
+        Ok(is_identified)
+    }
+
+    /// Returns the positions in `group` of the secrets that a sighting can be of, and the last known path of its secret.
+    /// With an ID, that is at most one secret.
+    fn find(&self, group: &Group, sighting: &Sighting<'_>) -> (Vec<usize>, String) {
+        let Evidence { links, holdings, .. } = self.evidence;
+        let secrets = group.secrets.iter().enumerate();
+        let Some(id) = sighting.id else {
+            let paths = links.secret_paths(sighting.path);
+            let found = secrets.filter(|(_, stored)| paths.contains(&stored.place.id()));
+            return (found.map(|(position, _)| position).collect(), sighting.path.to_owned());
+        };
+        // If a restore brought the ID back after a move, they saw another secret than the moved one.
+        let is_same =
+            |moved: &Transfer| !holdings.is_restored_between(moved.at.time, sighting.span.last.time);
+        let moves = links.moves_of(id, is_same);
+        let ids = BTreeSet::from_iter(moves.iter().filter_map(|moved| Some(moved.ids?.1)).chain([id]));
+        let found = secrets.filter(|(_, stored)| ids.contains(&stored.id())).take(1);
+        let last_path = moves.into_iter().max().map_or(sighting.path, |moved| &moved.to);
+        (found.map(|(position, _)| position).collect(), last_path.to_owned())
+    }
+
+    /// Whether rotations of the very secret that they saw have made that version useless.
+    fn is_rotated(&self, stored: &SecretHistory, sighting: &Sighting<'_>, is_retargeted: bool) -> bool {
+        let (Seen::Version(number), Some(_)) = (sighting.part, sighting.id) else { return false };
+        let has_same_target = !is_retargeted && stored.created_at() >= self.proofs_since;
+        !self.evidence.holdings.is_restored_after(sighting.span.first)
+            && stored.was_rotated(number, has_same_target)
+    }
+
+    /// Notes in `stored` the versions that count as seen. Returns whether they are exactly those of the sighting.
+    async fn see(
+        &mut self,
+        stored: &mut SecretHistory,
+        sighting: &Sighting<'_>,
+        is_rotated: bool,
+    ) -> Result<bool, Unreadable> {
+        let Span { first, last } = sighting.span;
+        if let Seen::Version(number) | Seen::Patch(number) = sighting.part {
+            let created_at =
+                stored.versions.iter().find(|it| it.number.get() == number).map(|it| it.created_at);
+            // A restore can give the number to another version, before or after they saw it.
+            let is_same = created_at.is_some_and(|at| {
+                let holdings = &self.evidence.holdings;
+                holdings.restores_since(first.time).next().is_none()
+                    || !holdings.is_restored_between(at.min(first.time), at.max(last.time))
+            });
+            if is_same || is_rotated {
+                self.see_version(stored, number, sighting.part == Seen::Patch(number), is_rotated).await?;
+                return Ok(sighting.id.is_some());
+            }
+        }
+        let earlier = stored.versions.iter().filter(|version| version.created_at <= last.time);
+        for number in Vec::from_iter(earlier.map(|version| version.number.get())) {
+            if stored.seen.get(&number).is_none_or(|seen| !seen.is_whole) {
+                self.see_version(stored, number, false, false).await?;
+            }
+        }
+        Ok(false)
+    }
+
+    /// Someone who patched a version knows only the keys that it changed.
+    async fn see_version(
+        &mut self,
+        stored: &mut SecretHistory,
+        number: u64,
+        is_patch: bool,
+        is_rotated: bool,
+    ) -> Result<(), Unreadable> {
+        let seen = stored.seen.entry(number).or_default();
+        seen.is_whole |= !is_patch;
+        seen.is_unproven |= !is_rotated;
+        let mut values = self.digests(stored, number).await?;
+        if is_patch {
+            values = &values - &self.digests(stored, number.saturating_sub(1)).await?;
+        }
+        stored.seen.entry(number).or_default().values.extend(values);
+        Ok(())
+    }
+
+    /// Returns nothing for a version that is gone.
+    async fn digests(&mut self, stored: &SecretHistory, number: u64) -> Result<Digests, Unreadable> {
+        if let Some(current) = stored.current.as_ref().filter(|_| number == stored.secret.current.get()) {
+            return Ok(current.clone());
+        }
+        let name = &stored.secret.name;
+        let permit = stored.caller.authorize(Operation::Read, &name.visible()).ok();
+        let permit = permit.filter(|_| self.is_kms_available).ok_or(Unreadable)?;
+        let digests = self.people.secrets.digests(&permit, name, VersionNumber::new(number)).await;
+        digests.map(Option::unwrap_or_default).map_err(|error| {
             tracing::warn!(detail = error.detail(), "offboarding cannot compare a secret: {error}");
             self.is_kms_available = !error.is_unavailability();
             Unreadable
@@ -276,123 +271,17 @@ impl Comparison<'_> {
     }
 
     /// Decrypts the current version, and those that were current at a confirmation.
-    async fn decrypt_current(&mut self, stored: &mut SecretHistory, place: &Place) {
-        stored.current = self.digests(stored, stored.secret.current.get()).await.ok().flatten();
-        for version in self.confirmations.versions(place) {
-            if stored.mark(version.number) == Some(version)
-                && let Ok(Some(values)) = self.digests(stored, version.number).await
+    async fn decrypt_current(&mut self, stored: &mut SecretHistory) {
+        stored.current = self.digests(stored, stored.secret.current.get()).await.ok();
+        for version in self.evidence.confirmations.versions(&stored.place) {
+            if stored
+                .versions
+                .iter()
+                .any(|it| (it.number.get(), it.created_at) == (version.number, version.created_at))
+                && let Ok(values) = self.digests(stored, version.number).await
             {
                 stored.confirmed.insert(version, values);
             }
-        }
-    }
-
-    /// Adds the hashes of the values that the person saw, or may have seen, in this secret to `known`.
-    async fn collect_seen_hashes(
-        &mut self,
-        stored: &mut SecretHistory,
-        known: &mut SeenHashes,
-    ) -> Result<(), Unreadable> {
-        let mut stand_ins = BTreeSet::new();
-        let mut rollbacks = BTreeSet::<u64>::new();
-        for &(number, is_patch) in stored.seen.union(&stored.suspected) {
-            if let Some(values) = self.digests(stored, number).await? {
-                let earlier =
-                    if is_patch { self.digests(stored, number.saturating_sub(1)).await? } else { None };
-                let values = &values - &earlier.unwrap_or_default();
-                let hashes = values.iter().map(|(_, hash)| *hash);
-                if stored.seen.contains(&(number, is_patch)) {
-                    known.certain.extend(hashes);
-                    stored.seen_values.entry(number).or_default().extend(values);
-                } else {
-                    known.possible.extend(hashes);
-                }
-            // The version is gone. A rotation would have replaced its value, but a write may have repeated it, and a
-            // rollback or restore may have brought it back.
-            } else {
-                let may_persist =
-                    stored.secret.kind != SecretKind::Automatic || number > stored.secret.current.get();
-                stand_ins.extend(may_persist.then(|| stored.nearest(number)));
-                rollbacks.extend(stored.rollbacks.range(number..).copied());
-            }
-        }
-        for number in rollbacks {
-            let values = self.digests(stored, stored.nearest(number)).await?.unwrap_or_default();
-            // Only the keys that the rollback changed can have got an old value back.
-            let is_map = stored.secret.format == SecretFormat::Map && number <= stored.secret.current.get();
-            let earlier = if is_map { self.digests(stored, number.saturating_sub(1)).await? } else { None };
-            known.possible.extend(values.difference(&earlier.unwrap_or_default()).map(|(_, hash)| *hash));
-        }
-        for number in stand_ins {
-            let values = self.digests(stored, number).await?;
-            known.possible.extend(values.into_iter().flatten().map(|(_, hash)| hash));
-        }
-        Ok(())
-    }
-}
-
-impl Candidate {
-    fn assess(&self, known: &SeenHashes, now: Timestamp) -> Option<Item> {
-        let (state, keys) = self.stored.assess(known, now)?;
-        Some(self.stored.with_rotation(Item { keys, ..item(self.place.clone(), self.at, state) }))
-    }
-}
-
-impl SecretHistory {
-    /// A copy is as old as the oldest version that it took from its source.
-    fn created_at(&self) -> Timestamp {
-        self.versions.iter().map(|version| version.created_at).fold(self.secret.created_at, Timestamp::min)
-    }
-
-    /// Returns when they first saw a secret at the trace's path, if that was before this one existed.
-    fn predecessor_seen_in(&self, trace: &Trace) -> Option<Timestamp> {
-        trace.first_seen_at.filter(|at| at.plus(UNSPECIFIED_SLACK) < self.created_at())
-    }
-
-    /// Returns the first stored version from `number` on, or else the current one.
-    fn nearest(&self, number: u64) -> u64 {
-        let mut stored = self.versions.iter().map(|version| version.number.get());
-        stored.find(|next| *next >= number).unwrap_or(self.secret.current.get())
-    }
-
-    /// Returns the state and the affected keys, or `None` if nothing that the person saw is in use.
-    fn assess(&self, known: &SeenHashes, now: Timestamp) -> Option<(State, Vec<String>)> {
-        let was_seen = |number: VersionNumber| self.seen.iter().any(|(seen, _)| *seen == number.get());
-        let Some(mut current) = self.current.clone() else {
-            return Some((
-                if was_seen(self.secret.current) { State::Current } else { State::Unverified },
-                Vec::new(),
-            ));
-        };
-        current.retain(|(_, hash)| known.certain.contains(hash) || known.possible.contains(hash));
-        if current.is_empty() {
-            if self.knows_other_role() {
-                return Some((State::Current, Vec::new()));
-            }
-            let is_accepted = |version: &VersionMetadata| {
-                was_seen(version.number) && version.state(&self.secret, now) == VersionState::InGrace
-            };
-            return self.versions.iter().any(is_accepted).then(|| (State::Superseded, Vec::new()));
-        }
-        let is_certain = current.iter().any(|(_, hash)| known.certain.contains(hash));
-        let keys: BTreeSet<_> = current.into_iter().filter_map(|(key, _)| key).collect();
-        Some((if is_certain { State::Current } else { State::Unverified }, Vec::from_iter(keys)))
-    }
-
-    fn with_rotation(&self, item: Item) -> Item {
-        let is_rotatable = self.secret.kind == SecretKind::Automatic && item.state != State::Superseded;
-        match self.caller.authorize(Operation::Rotate, &self.secret.name) {
-            Ok(permit) if is_rotatable => Item {
-                step: Step::RotateSecret(permit),
-                advice: match self.alternates() {
-                    true => {
-                        "Its two roles take two rotations. Its clients must read the new value after each."
-                    }
-                    false => "Its clients must read the new value.",
-                },
-                ..item
-            },
-            Ok(_) | Err(_) => item,
         }
     }
 }

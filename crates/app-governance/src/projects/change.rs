@@ -14,6 +14,7 @@ use hyperion_vault_audit::{AuditContext, Outcome as AuditOutcome};
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::policy::ProjectPermit;
+use hyperion_vault_core::state::SAFE_DEFAULTS_SINCE;
 use hyperion_vault_core::state::{Command, Outcome, Refusal, preview};
 
 use super::holders::Holders;
@@ -37,10 +38,12 @@ impl Projects {
         if mode == Mode::DryRun {
             audit.detail("dry run");
         }
-        self.replica.require_level(change.level()).await.map_err(|error| match error {
-            AppError::Conflict(message) => AppError::Rejected(ErrorCode::UpgradeRequired, message),
-            other => other,
-        })?;
+        if matches!(change, Change::Undelete { .. }) {
+            self.replica.require_level(SAFE_DEFAULTS_SINCE).await.map_err(|error| match error {
+                AppError::Conflict(message) => AppError::Rejected(ErrorCode::UpgradeRequired, message),
+                other => other,
+            })?;
+        }
         if let Change::Owners(owners) = &mut change {
             Box::pin(self.find_owners(permit, owners)).await?;
         }
@@ -98,7 +101,8 @@ impl Projects {
         if is_dry_run {
             return Ok(self.report(permit, first)?);
         }
-        let mut records: Vec<_> = first.secrets.iter().flat_map(|step| step.records(mount, audit)).collect();
+        let mut records: Vec<_> =
+            first.secrets.iter().flat_map(|step| step.records(mount, &prepared, audit)).collect();
         let class = batch([prepared.as_slice(), first.commands.as_slice()].concat())?
             .reserve_use(&*self.replica.view())?;
         for record in &mut records {

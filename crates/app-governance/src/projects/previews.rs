@@ -187,7 +187,7 @@ impl Projects {
     ) -> Result<PreviewPlan, ChangeError> {
         let step = self.replica.check_state(|view| Ok(decide(view)?)).await?.secret_step();
         let prepared = self.secrets.prepare_steps(InternalCall, step.as_slice(), mount, false, audit).await?;
-        let mut records = step.as_ref().map(|step| step.records(mount, audit)).unwrap_or_default();
+        let mut records = step.as_ref().map(|step| step.records(mount, &prepared, audit)).unwrap_or_default();
         let class = batch(prepared.clone())?.reserve_use(&*self.replica.view())?;
         for record in &mut records {
             record.set_reserve_use(class);

@@ -12,15 +12,13 @@ use std::collections::BTreeMap;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::Entropy;
-use hyperion_vault_core::state::table::{facts, meta};
+use hyperion_vault_core::state::table::facts;
 use minicbor::{Decode, Encode};
 
 use super::row::{Row, merge_parts};
 use super::store::{Id, Store, Table, encode};
 use super::{AccessRecord, Disclosed, Disclosure, Reader, Seen, Span, Stamp};
 
-/// The feature level from which the record has bundles.
-const BUNDLES_SINCE: u32 = 17;
 /// The largest size of a bundle's items, and the largest budget.
 const BUNDLE_BYTES_MAX: usize = 64 << 10;
 /// A smaller bundle gets the same budget as one of this size.
@@ -89,10 +87,10 @@ impl DisclosureSet {
         reader: &Reader,
         mut single: Vec<Disclosure>,
     ) -> Vec<Disclosure> {
-        let disclosure = |(what, parts)| Disclosure { reader: reader.clone(), what, parts, not_before: None };
+        let disclosure = |(what, parts)| Disclosure { reader: reader.clone(), what, parts };
         for own in &mut single {
-            if let Some(bundled) = self.0.remove_entry(&own.what) {
-                own.merge(disclosure(bundled));
+            if let Some(bundled) = self.0.remove(&own.what) {
+                merge_parts(&mut own.parts, bundled);
             }
         }
         self.compact();
@@ -180,21 +178,15 @@ fn new_budget(bytes: usize, [jitter, ..]: [u8; 16]) -> usize {
     (bytes.max(BUDGET_BASE_BYTES_MIN) * (128 + usize::from(jitter)) / 256).min(BUNDLE_BYTES_MAX)
 }
 
-/// Whether a disclosure can be stored in a bundle. A certificate needs its own row, which is removed when it expires. A
-/// backdated disclosure needs one too, because an [`Item`] has no field for [`Disclosure::not_before`].
-fn fits_bundle(disclosure: &Disclosure) -> bool {
-    disclosure.not_before.is_none() && !matches!(disclosure.what, Disclosed::Certificate { .. })
-}
-
 impl AccessRecord {
     /// Like [`merge`](Self::merge), but bundles the disclosures of each reader that has several.
     pub(super) async fn merge_bundled(&self, rows: Vec<Row>) -> Result<(), AppError> {
-        let has_bundles = meta::feature_level(&*self.parts.replica.view())? >= BUNDLES_SINCE;
         let mut plan = Plan::default();
         let mut readers = BTreeMap::<Reader, DisclosureSet>::new();
         for row in rows {
             match row {
-                Row::Disclosure(one) if has_bundles && fits_bundle(&one) => {
+                // A certificate needs its own row, which is removed when it expires.
+                Row::Disclosure(one) if !matches!(one.what, Disclosed::Certificate { .. }) => {
                     readers.entry(one.reader).or_default().0.entry(one.what).or_default().extend(one.parts);
                 }
                 other => plan.rows.push(other),
@@ -227,7 +219,7 @@ mod tests {
     fn encoding_is_stable() {
         let at = |seq| Span::at(Stamp { time: Timestamp::from_unix_ms(seq), node: 1, seq });
         let parts = vec![(Seen::Version(7), at(2)), (Seen::Patch(8), at(3).union(at(4)))];
-        let mut seen = DisclosureSet([(Disclosed::Secret("s".into()), parts)].into());
+        let mut seen = DisclosureSet([(Disclosed::Secret("s".into(), None), parts)].into());
         let items = seen.encode().unwrap();
         let bundle = Bundle { reader: Reader::Token("t".into()), budget: 5, random: [0x66; 16], items };
         let random = "66".repeat(16);

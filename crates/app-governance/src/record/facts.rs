@@ -11,11 +11,15 @@ use hyperion_vault_app::access::logins::Fingerprint;
 use hyperion_vault_audit::Record;
 use hyperion_vault_core::identity::IdentityId;
 use hyperion_vault_core::time::{Seconds, Timestamp};
+use minicbor::bytes::ByteArray;
 use minicbor::{Decode, Encode};
 
 /// How far the clocks of two nodes are assumed to differ at most. Their records are ordered only if they are further
 /// apart.
 const SKEW_MAX: Seconds = Seconds::new(60);
+
+/// The random ID of a secret.
+pub type SecretUid = ByteArray<16>;
 
 /// The position of an audit record. Its time is that of the node's own clock.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -133,8 +137,10 @@ pub enum Seen {
 /// What was disclosed. A path is the full path at the time of the request. The path of a mount ends with a slash.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum Disclosed {
+    /// A path, and the ID of the secret that had it. Release 0.8.0 records no ID, and drops it from a row that it
+    /// rewrites. Without one, a disclosure proves nothing about the secrets that are stored.
     #[n(0)]
-    Secret(#[n(0)] String),
+    Secret(#[n(0)] String, #[n(1)] Option<SecretUid>),
     /// The result of an engine's route that declares a disclosure.
     #[n(1)]
     EngineItem {
@@ -178,16 +184,7 @@ pub struct Disclosure {
     /// Never empty. Only a secret has versions, and only the latest [`Seen::ValidUntil`] is kept.
     #[n(2)]
     pub parts: Vec<(Seen, Span)>,
-    /// The time of the first actual request. It is set only if `parts` were backdated when they were reassigned from an
-    /// ended credential (see `reassign.rs`). From feature level 17.
-    #[n(3)]
-    pub not_before: Option<Stamp>,
-}
-
-impl Disclosure {
-    pub(super) fn first_request(&self) -> Option<Stamp> {
-        self.not_before.or_else(|| self.parts.iter().map(|(_, span)| span.first).min())
-    }
+    // Number 3 was the time of the first request.
 }
 
 /// The reads of one secret by one reader.
@@ -294,11 +291,11 @@ pub enum TransferKind {
     /// The move of a mount. Both paths end with a slash.
     #[n(3)]
     MountMove,
-    /// A rollback. The number is the new version, which has the value of an earlier one. Both paths are the same.
+    /// A rollback, as releases up to 0.8.0 recorded it. Reports ignore it.
     #[n(4)]
     Rollback(#[n(0)] u64),
     /// The secret's rotation target changed, so later rotations may change the password of a different account. The
-    /// second path is empty. From feature level 17.
+    /// second path is empty.
     #[n(5)]
     Retarget,
 }
@@ -310,4 +307,6 @@ pub struct Transfer {
     pub kind: TransferKind,
     pub from: String,
     pub to: String,
+    /// For a move, the IDs that the secret had before and after it.
+    pub ids: Option<(SecretUid, SecretUid)>,
 }

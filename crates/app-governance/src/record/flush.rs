@@ -10,7 +10,7 @@ use hyperion_vault_audit::{Backlog, Digest, DigestEntry, Hash, Head};
 use hyperion_vault_core::state::table::{audit_heads, meta};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
-use super::row::{Ledger, PROOFS_SINCE, Progress, Row};
+use super::row::{Ledger, Progress, Row};
 use super::store::Table;
 use super::{AccessRecord, Gap, GapCause};
 
@@ -146,8 +146,7 @@ impl AccessRecord {
 
     async fn advance(&self, progress: Progress) -> Result<Progress, AppError> {
         self.parts.audit_log.make_durable().await?;
-        // The ledger is merged every time, because the feature level can rise while the node runs.
-        self.merge(vec![Row::Ledger(self.new_ledger()?), Row::Progress(progress)]).await?;
+        self.merge(vec![Row::Progress(progress)]).await?;
         Ok(progress)
     }
 
@@ -156,8 +155,7 @@ impl AccessRecord {
         let now = self.parts.replica.present_time();
         let created_at = meta::cluster(&*view)?.map(|cluster| cluster.created_at);
         let start = created_at.filter(|at| self.parts.started_empty && now.since(*at) < FORMATION_MAX);
-        let has_proofs = meta::feature_level(&*view)? >= PROOFS_SINCE;
-        Ok(Ledger { proofs_since: has_proofs.then_some(start.unwrap_or(now)), ..Ledger::default() })
+        Ok(Ledger { proofs_since: Some(start.unwrap_or(now)), ..Ledger::default() })
     }
 
     /// Stores the facts of the next part of the log files, at most up to `until`. Records that the files lack become a

@@ -10,7 +10,7 @@ use hyperion_vault_app::access::logins::{Fingerprint, Handled};
 use hyperion_vault_app::access::service_tokens::SESSION_PATH;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_audit::{
-    AccessClass, AccessEffect, Action, DigestEntry, EngineAction, Outcome, Record, SourceRecord,
+    AccessClass, AccessEffect, Action, DigestEntry, EngineAction, Outcome, Record, SourceRecord, Uid,
 };
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::identity::IdentityId;
@@ -19,14 +19,14 @@ use hyperion_vault_core::name::TokenName;
 use hyperion_vault_core::service_token::{Accessor, TokenGrant, TokenSource};
 use hyperion_vault_core::state::Rows;
 use hyperion_vault_core::state::sealed::AsStored;
-use hyperion_vault_core::state::table::{meta, service_tokens, tokens};
+use hyperion_vault_core::state::table::{service_tokens, tokens};
 
 use super::in_use::Score;
 use super::method_moves::MethodMove;
-use super::row::{Ledger, PROOFS_SINCE, Row};
+use super::row::{Ledger, Row};
 use super::{
     AccessRecord, Acquisition, AcquisitionEvent, Credential, CredentialHistory, Disclosed, Disclosure,
-    Reader, Reading, Seen, Span, Stamp, TransferKind, Write, legacy,
+    Reader, Reading, SecretUid, Seen, Span, Stamp, TransferKind, Write, legacy,
 };
 
 const LOGIN_TOKENS_MAX: usize = 65_536;
@@ -111,6 +111,10 @@ impl AccessRecord {
     }
 }
 
+fn stored_uid(Uid(id): Uid) -> SecretUid {
+    (*id.as_bytes()).into()
+}
+
 fn reader_of(record: &Record) -> Reader {
     match (&record.source, &record.entity, record.token()) {
         (Some(SourceRecord::Token(name)), ..) => Reader::Token(name.clone()),
@@ -140,7 +144,7 @@ impl Fold<'_> {
         } else if let Reader::SecretId(accessor) = &self.reader {
             self.mark_used(Credential::SecretId(accessor.clone()));
         }
-        self.retarget()?;
+        self.retarget();
         match record.effect.clone().or_else(|| legacy::effect(record)) {
             Some(AccessEffect::Undisclosed) => {}
             Some(AccessEffect::KeyCopy) if record.action == Action::SecretCopy => {
@@ -175,11 +179,6 @@ impl Fold<'_> {
             (C::Read, _) => self.secrets(true),
             (C::Write, _) => self.secrets(false),
             (C::Verification, _) if record.version.is_some() => self.count_use(self.full_path(self.name)),
-            (C::Rollback, _) => {
-                let path = self.full_path(self.name);
-                let kind = TransferKind::Rollback(record.version.unwrap_or(0));
-                self.rows.push(Row::transfer(path.clone(), path, self.span.last, kind));
-            }
             (C::Move, _) => self.transfer(TransferKind::Move),
             (C::Copy, _) => self.transfer(TransferKind::Copy(record.version.unwrap_or(0))),
             (C::MountMove, Some(_)) => self.rows.extend(MethodMove::of(record).map(Row::MethodMove)),
@@ -215,7 +214,7 @@ impl Fold<'_> {
             }
             // These records lack what the guards above require.
             (C::Verification | C::MountMove | C::Login | C::Session | C::TokenIssue, _) => {}
-            (C::Unwrap | C::Untracked, _) => {}
+            (C::Rollback | C::Unwrap | C::Untracked, _) => {}
         }
         Ok(())
     }
@@ -339,13 +338,13 @@ impl Fold<'_> {
             .as_ref()
             .filter(|_| record.secrets.is_empty() && record.action != Action::SecretBatchRead);
         let batch =
-            record.secrets.iter().filter_map(|secret| Some((&secret.name, Seen::Version(secret.version?))));
-        for (name, seen) in single.map(|name| (name, seen)).into_iter().chain(batch) {
+            record.secrets.iter().filter_map(|it| Some((&it.name, it.uid, Seen::Version(it.version?))));
+        for (name, uid, seen) in single.map(|name| (name, record.uid, seen)).into_iter().chain(batch) {
             let path = self.full_path(name);
             if let (true, Seen::Version(version)) = (is_read, seen) {
                 self.read(path.clone(), version);
             }
-            self.disclose(Disclosed::Secret(path), seen);
+            self.disclose(Disclosed::Secret(path, uid.map(stored_uid)), seen);
         }
     }
 
@@ -409,30 +408,25 @@ impl Fold<'_> {
             .unwrap_or(self.name)
     }
 
-    fn retarget(&mut self) -> Result<(), AppError> {
-        if self.record.retargeted && meta::feature_level(self.state)? >= PROOFS_SINCE {
+    fn retarget(&mut self) {
+        if self.record.retargeted {
             let path = self.full_path(self.name);
             self.rows.push(Row::transfer(path, String::new(), self.span.last, TransferKind::Retarget));
         }
-        Ok(())
     }
 
     fn transfer(&mut self, kind: TransferKind) {
-        if let [from, to] = self.record.secrets.as_slice() {
-            let row =
-                Row::transfer(self.full_path(&from.name), self.full_path(&to.name), self.span.last, kind);
-            self.rows.push(row);
-        }
+        let [from, to] = self.record.secrets.as_slice() else { return };
+        let at = self.span.last;
+        let ids = from.uid.zip(to.uid).map(|(old, new)| vec![(at, stored_uid(old), stored_uid(new))]);
+        let row =
+            Row::Transfers(self.full_path(&from.name), self.full_path(&to.name), vec![(at, kind)], None, ids);
+        self.rows.push(row);
     }
 
     /// Records that the reader saw something. A client without a token gets no such row.
     fn disclose(&mut self, what: Disclosed, seen: Seen) {
-        let disclosure = Disclosure {
-            reader: self.reader.clone(),
-            what,
-            parts: vec![(seen, self.span)],
-            not_before: None,
-        };
+        let disclosure = Disclosure { reader: self.reader.clone(), what, parts: vec![(seen, self.span)] };
         match (&self.reader, &self.record.entity) {
             (Reader::Tokenless(_), _) => return,
             // The entity of the role can be linked to a person who did not create the secret ID.

@@ -2,7 +2,6 @@
 //! the first requests arrive (ADR 0105).
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hyperion_vault_app::error::AppError;
@@ -10,10 +9,10 @@ use hyperion_vault_app::state::scan::PAGE_ROWS;
 use hyperion_vault_core::time::Timestamp;
 use minicbor::{Decode, Encode};
 
+use super::AccessRecord;
 use super::row::Row;
 use super::store::Table;
 use super::worker::FLUSH_INTERVAL;
-use super::{AccessRecord, Transfer, TransferKind};
 
 /// A read that is older than this does not count, even if nothing was read since.
 const AGE_MS_MAX: u64 = 86_400_000;
@@ -69,11 +68,7 @@ impl AccessRecord {
                 tokio::task::yield_now().await;
             }
         }
-        if uses.is_empty() {
-            return Ok(Vec::new());
-        }
-        let transfers = self.recorded(BTreeSet::new())?.transfers()?;
-        Ok(ranked(uses, &transfers, started_at, period, limit))
+        Ok(ranked(uses, started_at, period, limit))
     }
 }
 
@@ -83,51 +78,19 @@ fn is_recent(read_at: Timestamp, started_at: Timestamp, now: Timestamp) -> bool 
     started_at.ms_since(read_at) < AGE_MS_MAX && read_at.ms_since(now) < AGE_MS_MAX
 }
 
-fn ranked(
-    uses: Vec<Use>,
-    transfers: &[Transfer],
-    started_at: Timestamp,
-    period: Duration,
-    limit: usize,
-) -> Vec<String> {
+fn ranked(mut uses: Vec<Use>, started_at: Timestamp, period: Duration, limit: usize) -> Vec<String> {
     // Count back from the last read, because a single node serves none while it is down. Add the flush interval,
     // because running nodes store their repeated reads that late.
     let end = uses.iter().map(|one| one.last).filter(|last| *last < started_at).max().unwrap_or(started_at);
     let since = end.minus_ms(u64::try_from((period + FLUSH_INTERVAL).as_millis()).unwrap_or(u64::MAX));
-    let recent = uses.into_iter().filter(|one| one.last >= since);
-    let mut scores: BTreeMap<_, _> = recent.map(|one| (one.path, one.score)).collect();
-    for transfer in transfers.iter().filter(|transfer| transfer.at.time >= since) {
-        add_destinations(&mut scores, transfer);
-    }
-    let mut scores = Vec::from_iter(scores);
-    scores.sort_by_key(|(_, score)| Reverse(*score));
-    scores.into_iter().map(|(path, _)| path).take(limit).collect()
-}
-
-/// Gives the destination of a move the score of its source. The source keeps its score, because a move is recorded
-/// before it is applied, and can still fail.
-fn add_destinations(scores: &mut BTreeMap<String, Score>, Transfer { kind, from, to, .. }: &Transfer) {
-    let moved: Vec<_> = match kind {
-        TransferKind::Move => scores.get(from).map(|score| (to.clone(), *score)).into_iter().collect(),
-        TransferKind::MountMove => scores
-            .range(from.clone()..)
-            .map_while(|(path, score)| Some((format!("{to}{}", path.strip_prefix(from.as_str())?), *score)))
-            .collect(),
-        TransferKind::Copy(_)
-        | TransferKind::KeyCopy
-        | TransferKind::Rollback(_)
-        | TransferKind::Retarget => Vec::new(),
-    };
-    for (path, score) in moved {
-        scores.entry(path).and_modify(|known| *known = score.max(*known)).or_insert(score);
-    }
+    uses.retain(|one| one.last >= since);
+    uses.sort_by_key(|one| Reverse(one.score));
+    uses.into_iter().map(|one| one.path).take(limit).collect()
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::record::{Reading, Span, Stamp};
 
     const TTL: Duration = Duration::from_secs(300);
 
@@ -151,48 +114,15 @@ mod tests {
             ]
         };
         let all = ["/s/often", "/s/three-times", "/s/twice", "/s/once"];
-        assert_eq!(ranked(uses(), &[], minute(400), TTL, 10), all);
-        assert_eq!(ranked(uses(), &[], minute(400), TTL, 1), ["/s/often"]);
+        assert_eq!(ranked(uses(), minute(400), TTL, 10), all);
+        assert_eq!(ranked(uses(), minute(400), TTL, 1), ["/s/often"]);
         let with_new_read = uses().into_iter().chain([read("/s/new", 1, 401)]).collect();
-        assert_eq!(ranked(with_new_read, &[], minute(400), TTL, 10).len(), all.len() + 1);
+        assert_eq!(ranked(with_new_read, minute(400), TTL, 10).len(), all.len() + 1);
     }
 
     #[test]
     fn ignores_reads_far_from_the_present() {
         let counts = |at| is_recent(minute(at), minute(5_000), minute(5_010));
         assert_eq!([3_000, 4_000, 5_005, 7_000].map(counts), [false, true, true, false]);
-    }
-
-    #[test]
-    fn follows_moves_but_not_copies() {
-        let transfer = |kind, from: &str, to: &str| Transfer {
-            at: Stamp { time: minute(101), ..Stamp::default() },
-            kind,
-            from: from.to_owned(),
-            to: to.to_owned(),
-        };
-        let transfers = [
-            transfer(TransferKind::Copy(1), "/s/a", "/s/copy"),
-            transfer(TransferKind::Move, "/s/a", "/s/b"),
-            transfer(TransferKind::MountMove, "/s/", "/t/"),
-        ];
-        let paths =
-            ranked(vec![read("/s/a", 1, 100), read("/sx/a", 1, 100)], &transfers, minute(102), TTL, 10);
-        assert_eq!(paths, ["/s/a", "/s/b", "/sx/a", "/t/a", "/t/b"]);
-    }
-
-    #[test]
-    fn releases_without_scores_share_the_rows() {
-        #[derive(Debug, PartialEq, Encode, Decode)]
-        enum Released {
-            #[n(8)]
-            Reads(#[n(0)] String, #[n(1)] Span, #[n(2)] Vec<Reading>),
-        }
-        let span = Span::at(Stamp::default());
-        let row = |score| Row::Reads("/s/a".to_owned(), span, Vec::new(), score);
-        let released = Released::Reads("/s/a".to_owned(), span, Vec::new());
-        let scored = minicbor::to_vec(row(Some(Score::of(2, minute(1))))).unwrap();
-        assert_eq!(minicbor::decode::<Released>(&scored).unwrap(), released);
-        assert_eq!(minicbor::decode::<Row>(&minicbor::to_vec(released).unwrap()).unwrap(), row(None));
     }
 }

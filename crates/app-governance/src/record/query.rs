@@ -16,7 +16,6 @@ use super::bundle::DisclosureSet;
 use super::method_moves::MethodMoves;
 use super::row::Row;
 use super::store::{Store, Table};
-use super::worker::FLUSH_INTERVAL;
 use super::{
     AccessRecord, Acquisition, Confirmation, Coverage, Credential, CredentialHistory, Disclosure, Reader,
     Reading, Span, Stamp, Transfer, TransferKind,
@@ -132,13 +131,16 @@ impl Recorded {
     pub fn transfers(&self) -> Result<Vec<Transfer>, AppError> {
         let mut transfers = Vec::new();
         for row in self.store.all(&self.store.id(Table::Transfers))? {
-            let Row::Transfers(from, to, all, retargets) = row else { continue };
+            let Row::Transfers(from, to, all, retargets, ids) = row else { continue };
+            let ids_at =
+                |at| ids.iter().flatten().find(|moved| moved.0 == at).map(|&(_, old, new)| (old, new));
             let retargets = retargets.into_iter().flatten().map(|at| (at, TransferKind::Retarget));
             transfers.extend(all.into_iter().chain(retargets).map(|(at, kind)| Transfer {
                 at,
                 kind,
                 from: from.clone(),
                 to: to.clone(),
+                ids: ids_at(at),
             }));
         }
         transfers.sort();
@@ -209,19 +211,6 @@ impl Recorded {
     /// Returns the first recorded read of this exact path, whichever secret had the path at that time.
     pub fn first_read(&self, path: &str) -> Result<Option<Timestamp>, AppError> {
         Ok(self.reads_at(path)?.map(|span| span.first.time))
-    }
-
-    /// Whether the secret that now has this full path recently took a path at which another secret was read. A node
-    /// knows a secret only by its path and version, so it may have counted a reader's first read as a repetition.
-    pub(crate) fn may_lack_readers(&self, path: &str, created_at: Timestamp) -> Result<bool, AppError> {
-        for period in self.path_periods(path, created_at)? {
-            // The factor allows for a late flush and for clocks that differ.
-            let is_recent = self.store.now.since(period.from).get() <= 2 * FLUSH_INTERVAL.as_secs();
-            if is_recent && self.first_read(&period.path)?.is_some_and(|at| at < period.from) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
     }
 
     fn reads_at(&self, path: &str) -> Result<Option<Span>, AppError> {

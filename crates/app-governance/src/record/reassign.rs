@@ -9,18 +9,13 @@
 use std::collections::BTreeSet;
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_core::state::table::meta;
 
-use super::method_moves::MethodMoves;
 use super::row::{ITEMS_MAX, Row};
 use super::store::{Id, Store, Table};
 use super::{
-    Acquisition, Credential, CredentialHistory, Disclosed, Disclosure, Ended, LOGIN_MS_MAX, Reader, Reading,
-    Span, Stamp, Write,
+    Acquisition, Credential, CredentialHistory, Disclosed, Disclosure, Ended, Reader, Reading, Span, Stamp,
+    Write,
 };
-
-/// The feature level from which rows have [`Disclosure::not_before`].
-const NOT_BEFORE_SINCE: u32 = 17;
 
 /// The rows to store and to remove in order to retire a batch of credentials.
 #[derive(Default)]
@@ -109,9 +104,6 @@ impl Reassignment {
     ) -> Result<(), AppError> {
         self.reassign_reading(store, &disclosure)?;
         self.replaced.push(store.id_of(&Row::Disclosure(disclosure.clone()))?);
-        if recipient.since != Stamp::NOW && meta::feature_level(&*store.view)? >= NOT_BEFORE_SINCE {
-            disclosure.not_before = disclosure.first_request();
-        }
         for (_, span) in &mut disclosure.parts {
             span.first = span.first.min(recipient.since);
         }
@@ -122,7 +114,7 @@ impl Reassignment {
 
     /// In the list of a secret's readers, moves the token's reads to [`Reader::EndedTokens`].
     fn reassign_reading(&mut self, store: &Store, disclosure: &Disclosure) -> Result<(), AppError> {
-        let Disclosed::Secret(path) = &disclosure.what else { return Ok(()) };
+        let Disclosed::Secret(path, _) = &disclosure.what else { return Ok(()) };
         let id = store.id(Table::Readings).and(path)?.and(&disclosure.reader)?;
         if let Some(Row::Reading(path, reading)) = store.get(&id)? {
             self.rows.push(Row::Reading(path, Reading { reader: Reader::EndedTokens, ..reading }));
@@ -177,7 +169,7 @@ impl CreatorLookup<'_> {
             let unknown = Recipient { reader: Reader::EndedTokens, roles: Vec::new(), since: Stamp::NOW };
             return Ok((!self.ended.is_named).then_some(unknown));
         };
-        let since = self.backdated_to(&write.by, requests)?.unwrap_or(Stamp::NOW);
+        let since = self.backdated_to(&write.by)?.unwrap_or(Stamp::NOW);
         Ok(Some(Recipient {
             reader: write.by.clone(),
             roles: write.roles.clone().unwrap_or_default(),
@@ -208,38 +200,16 @@ impl CreatorLookup<'_> {
             .then_some(first)
     }
 
-    /// Returns the creation time of the credential if its facts must be moved back to that time.
+    /// Returns the creation time of the credential, to which its facts are moved back.
     ///
     /// Whoever could act as `creator` at the creation may have made the requests. For example, Ada holds the token
     /// `deploy` and creates a child with it. She may use the child after `deploy` has been reissued to Bob. If the
     /// child's requests were recorded as those of `deploy` at that later time, a report would attribute them only to
     /// Bob.
-    fn backdated_to(&self, creator: &Reader, requests: Span) -> Result<Option<Stamp>, AppError> {
+    fn backdated_to(&self, creator: &Reader) -> Result<Option<Stamp>, AppError> {
         let Some(Row::Acquisition(acquisition)) = self.store.get(&self.creation_id(creator)?)? else {
             return Ok(None);
         };
-        let Some(created) = acquisition.events.iter().map(|one| one.since).min() else { return Ok(None) };
-        let may_have_changed_hands = match creator {
-            Reader::Token(_) | Reader::Role(_) => true,
-            Reader::Login { name, .. } => {
-                let period = created.time.minus_ms(LOGIN_MS_MAX)..requests.first.time.minus_ms(LOGIN_MS_MAX);
-                self.password_changes(name, created)?.iter().any(|at| period.contains(&at.time))
-            }
-            Reader::SecretId(_) | Reader::Tokenless(_) | Reader::EndedTokens => false,
-        };
-        Ok(may_have_changed_hands.then_some(created))
-    }
-
-    /// Returns when the password of `login` was set, and when its user last changed it. `login` is the name at the time
-    /// `at`.
-    fn password_changes(&self, login: &str, at: Stamp) -> Result<Vec<Stamp>, AppError> {
-        let methods = MethodMoves::load(self.store)?;
-        let login = methods.current_name(login, at);
-        let Some((method, user)) = login.rsplit_once('/') else { return Ok(Vec::new()) };
-        let resets = methods
-            .credential(self.store, &Credential::Setting(format!("/auth/{method}/users/{user}")))?
-            .writes;
-        let own = methods.credential(self.store, &Credential::Login(login))?.changed_by_user;
-        Ok(resets.iter().map(|write| write.at).chain(own).collect())
+        Ok(acquisition.events.iter().map(|one| one.since).min())
     }
 }

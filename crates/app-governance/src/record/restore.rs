@@ -7,10 +7,9 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::grants::KeySet;
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::state::table::facts::SealedFact;
-use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::time::Timestamp;
 
-use super::row::{Ledger, PROOFS_SINCE, Row};
+use super::row::{Ledger, Row};
 use super::store::open;
 use super::{AccessRecord, Gap, GapCause};
 
@@ -57,10 +56,6 @@ impl AccessRecord {
     pub async fn import_coverage(&self, _: InternalCall, import: Import) -> Result<(), AppError> {
         let Import { mut ledger, complete_until, is_damaged, last_stored_at } = import;
         let from = if is_damaged { Timestamp::EPOCH } else { complete_until.unwrap_or(last_stored_at) };
-        if meta::feature_level(&*self.parts.replica.view())? < PROOFS_SINCE {
-            // This cluster does not record changes of targets yet.
-            ledger.proofs_since = None;
-        }
         ledger.gaps.push(Gap::new(from, self.parts.replica.present_time(), GapCause::OtherCluster));
         self.merge(vec![Row::Ledger(ledger)]).await
     }

@@ -72,6 +72,9 @@ impl AccessRecord {
             ended.pop();
         }
         self.merge(plan.rows).await?;
+        // Several secrets that had one path share the row of their readers.
+        let mut distinct = BTreeSet::new();
+        plan.replaced.retain(|id| distinct.insert(id.bytes.clone()));
         // A node that returns, or a new token of the same name, may have added facts. The next pass finds those.
         if self.remove_unchanged(&store, &plan.replaced).await? {
             self.remove(&plan.creations).await?;

@@ -14,13 +14,11 @@ use super::in_use::Score;
 use super::method_moves::MethodMove;
 use super::{
     Acquisition, AcquisitionEvent, Confirmation, Credential, CredentialHistory, Disclosure, Gap, Reader,
-    Reading, Seen, SignOff, Span, Stamp, TransferKind,
+    Reading, SecretUid, Seen, SignOff, Span, Stamp, TransferKind,
 };
 
 /// The limit of most lists in a row.
 pub(super) const ITEMS_MAX: usize = 16;
-/// The feature level from which the record has [`TransferKind::Retarget`] and [`Ledger::proofs_since`].
-pub(super) const PROOFS_SINCE: u32 = 17;
 const LEDGER_ITEMS_MAX: usize = 64;
 /// A stamp that is further in the future than this is assumed to come from a wrong clock.
 const AHEAD_MAX: Seconds = Seconds::new(3_600);
@@ -48,13 +46,19 @@ pub(super) enum Row {
     #[n(7)]
     Reading(#[n(0)] String, #[n(1)] Reading),
     /// A summary of all reads of a full path, or of all requests to an engine's mount: the path, the first and last
-    /// time, the readers without a token, and the score. Releases below feature level 18 skip the score.
+    /// time, the readers without a token, and the score.
     #[n(8)]
     Reads(#[n(0)] String, #[n(1)] Span, #[n(2)] Vec<Reading>, #[n(3)] Option<Score>),
-    /// The transfers from the first path to the second. The times of [`TransferKind::Retarget`] are in a separate last
-    /// field, because releases below feature level 17 skip an unknown field, but cannot read an unknown kind.
+    /// The transfers from the first path to the second, the times of [`TransferKind::Retarget`], and the IDs before and
+    /// after each move. Release 0.8.0 drops the IDs from a row that it rewrites.
     #[n(9)]
-    Transfers(#[n(0)] String, #[n(1)] String, #[n(2)] Vec<(Stamp, TransferKind)>, #[n(3)] Option<Vec<Stamp>>),
+    Transfers(
+        #[n(0)] String,
+        #[n(1)] String,
+        #[n(2)] Vec<(Stamp, TransferKind)>,
+        #[n(3)] Option<Vec<Stamp>>,
+        #[n(4)] Option<Vec<(Stamp, SecretUid, SecretUid)>>,
+    ),
     /// The hash of an account's permanent ID, and an entity that it has logged in as.
     #[n(10)]
     Account(#[n(0)] String, #[n(1)] IdentityId),
@@ -123,9 +127,9 @@ impl Row {
 
     pub(super) fn transfer(from: String, to: String, at: Stamp, kind: TransferKind) -> Row {
         if kind == TransferKind::Retarget {
-            Row::Transfers(from, to, Vec::new(), Some(vec![at]))
+            Row::Transfers(from, to, Vec::new(), Some(vec![at]), None)
         } else {
-            Row::Transfers(from, to, vec![(at, kind)], None)
+            Row::Transfers(from, to, vec![(at, kind)], None, None)
         }
     }
 
@@ -133,7 +137,7 @@ impl Row {
         match (self, new) {
             (Row::Ledger(own), Row::Ledger(new)) => own.merge(new),
             (Row::Progress(own), Row::Progress(new)) => *own = new,
-            (Row::Disclosure(own), Row::Disclosure(new)) => own.merge(new),
+            (Row::Disclosure(own), Row::Disclosure(new)) => merge_parts(&mut own.parts, new.parts),
             (Row::Acquisition(own), Row::Acquisition(new)) => merge_events(&mut own.events, new.events),
             (Row::Credential(_, own, failed), Row::Credential(_, new, new_failed)) => {
                 failed.retain(|id| !new_failed.contains(id));
@@ -147,10 +151,16 @@ impl Row {
                 *span = extended(*span, new_span, now);
                 merge_tokenless(tokenless, new, now);
             }
-            (Row::Transfers(_, _, own, retargets), Row::Transfers(_, _, new, new_retargets)) => {
+            (
+                Row::Transfers(_, _, own, retargets, ids),
+                Row::Transfers(_, _, new, new_retargets, new_ids),
+            ) => {
                 merge_transfers(own, new);
                 if let Some(new) = new_retargets {
                     merge_transfers(retargets.get_or_insert_default(), new);
+                }
+                if let Some(new) = new_ids {
+                    merge_transfers(ids.get_or_insert_default(), new);
                 }
             }
             (Row::Confirmation(own), Row::Confirmation(new)) if new.sign_off > own.sign_off => *own = new,
@@ -184,15 +194,6 @@ impl CredentialHistory {
         drop_oldest(&mut self.writes, ITEMS_MAX);
         self.changed_by_user = self.changed_by_user.max(new.changed_by_user);
         self.last_used = self.last_used.into_iter().chain(new.last_used).max_by_key(|at| recency(*at, now));
-    }
-}
-
-impl Disclosure {
-    pub(super) fn merge(&mut self, new: Disclosure) {
-        if self.not_before.is_some() || new.not_before.is_some() {
-            self.not_before = self.first_request().min(new.first_request());
-        }
-        merge_parts(&mut self.parts, new.parts);
     }
 }
 

@@ -18,9 +18,6 @@ use super::row::Row;
 use super::store::{Store, Table};
 use super::{AccessRecord, Coverage, PAGE_WAIT};
 
-/// The feature level from which the record has these rows.
-const SIGN_OFFS_SINCE: u32 = 17;
-
 /// Who made a confirmation or acknowledgement, and when. A withdrawal is stored as a later sign-off instead of deleting
 /// the row, so that merging a backup cannot bring the withdrawn decision back.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -115,14 +112,13 @@ impl Store {
 
 impl AccessRecord {
     /// Returns a sign-off that supersedes all those up to the serial number `last`. The caller must be an admin.
-    pub(crate) async fn sign_off(
+    pub(crate) fn sign_off(
         &self,
         caller: &Principal,
         last: Option<u64>,
         is_withdrawn: bool,
     ) -> Result<SignOff, AppError> {
         caller.authorize_admin()?;
-        self.parts.replica.require_level(SIGN_OFFS_SINCE).await?;
         Ok(SignOff {
             serial: last.map_or(0, |last| last.saturating_add(1)),
             is_withdrawn,
@@ -160,7 +156,7 @@ impl AccessRecord {
         self.parts.replica.barrier().await?;
         let coverage = self.gaps(permit.into()).await?;
         let last = coverage.acknowledgements.values().map(|one| one.serial).max();
-        let sign_off = self.sign_off(caller, last, is_undo).await?;
+        let sign_off = self.sign_off(caller, last, is_undo)?;
         let changed = changed_gaps(&coverage, ids, is_undo)?;
         if is_undo {
             audit.detail("undo");

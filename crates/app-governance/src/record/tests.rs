@@ -17,9 +17,8 @@ fn disclosure(version: u64, ms: u64) -> Row {
     let parts = vec![(Seen::Version(version), span(ms))];
     Row::Disclosure(Disclosure {
         reader: Reader::Token("t".into()),
-        what: Disclosed::Secret("s".into()),
+        what: Disclosed::Secret("s".into(), None),
         parts,
-        not_before: None,
     })
 }
 
@@ -74,16 +73,9 @@ fn encoding_is_stable() {
 }
 
 #[test]
-fn a_disclosure_that_is_dated_back_keeps_its_first_request() {
-    let Row::Disclosure(plain) = disclosure(7, 2) else { panic!() };
-    let inherited = Row::Disclosure(Disclosure { not_before: Some(span(5).first), ..plain });
-    let bytes = minicbor::to_vec(&inherited).unwrap();
-    assert_eq!(hex::encode(bytes), "820481848202816174820081617381828200810782830201028302010283050105");
-    for (own, first) in [(3, 3), (9, 5)] {
-        let rows = [disclosure(7, own), inherited.clone(), inherited.clone()];
-        let Row::Disclosure(all) = merged(rows) else { panic!() };
-        assert_eq!(all.not_before, Some(span(first).first));
-    }
+fn the_time_of_the_first_request_is_skipped() {
+    let bytes = hex::decode("820481848202816174820081617381828200810782830201028302010283050105").unwrap();
+    assert_eq!(minicbor::decode::<Row>(&bytes).unwrap(), disclosure(7, 2));
 }
 
 #[test]
@@ -127,20 +119,28 @@ fn sign_offs_are_stable() {
 }
 
 #[test]
-fn level_16_skips_changes_of_targets() {
-    #[derive(Debug, PartialEq, minicbor::Encode, minicbor::Decode)]
+fn release_0_8_reads_rows_with_ids_and_only_drops_the_ids() {
+    #[derive(minicbor::Encode, minicbor::Decode)]
     enum Released {
+        #[n(0)]
+        Secret(#[n(0)] String),
         #[n(9)]
-        Transfers(#[n(0)] String, #[n(1)] String, #[n(2)] Vec<(Stamp, TransferKind)>),
+        Transfers(
+            #[n(0)] String,
+            #[n(1)] String,
+            #[n(2)] Vec<(Stamp, TransferKind)>,
+            #[n(3)] Option<Vec<Stamp>>,
+        ),
     }
-    let row = Row::transfer("a".to_owned(), String::new(), Stamp::NOW, TransferKind::Retarget);
-    let bytes = minicbor::to_vec(&row).unwrap();
-    let stamp = hex::encode(minicbor::to_vec(Stamp::NOW).unwrap());
-    assert_eq!(hex::encode(&bytes), format!("8209846161608081{stamp}"));
-    let released: Released = minicbor::decode(&bytes).unwrap();
-    assert_eq!(released, Released::Transfers("a".to_owned(), String::new(), Vec::new()));
-
-    let mut upgraded: Row = minicbor::decode(&minicbor::to_vec(released).unwrap()).unwrap();
-    upgraded.merge(row.clone(), Timestamp::EPOCH);
-    assert_eq!(upgraded, row);
+    let rewritten = |bytes: &[u8]| minicbor::to_vec(minicbor::decode::<Released>(bytes).unwrap()).unwrap();
+    let id = SecretUid::from([7; 16]);
+    let secret = |id| minicbor::to_vec(Disclosed::Secret("s".into(), id)).unwrap();
+    assert_eq!(hex::encode(secret(Some(id))), format!("820082617350{}", "07".repeat(16)));
+    assert_eq!(rewritten(&secret(Some(id))), secret(None));
+    let at = span(2).first;
+    let moved = |ids| {
+        minicbor::to_vec(Row::Transfers("a".into(), "b".into(), vec![(at, TransferKind::Move)], None, ids))
+            .unwrap()
+    };
+    assert_eq!(rewritten(&moved(Some(vec![(at, id, id)]))), moved(None));
 }

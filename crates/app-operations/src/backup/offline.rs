@@ -1,11 +1,8 @@
 //! Takes a backup from the rows of a stopped node, with a recovery key instead of the KMS.
 
 use std::io::{self, Write};
-use std::sync::Arc;
 
 use hyperion_vault_app::ports::View;
-use hyperion_vault_app::state::grants::KeySet;
-use hyperion_vault_app_governance::record::walk_unbundled;
 use hyperion_vault_core::state::content;
 use hyperion_vault_crypto::IntegrityKey;
 use hyperion_vault_kms::Identities;
@@ -43,15 +40,9 @@ pub fn back_up_offline(
         RecoverError::NoCopies => OfflineError::NoCopies,
         _ => OfflineError::WrongIdentity,
     })?;
-    let key = Arc::new(IntegrityKey::from_data_key(&data_key));
-    let keys = KeySet::open(Arc::clone(&key), header.integrity_key.ring.as_ref());
+    let key = IntegrityKey::from_data_key(&data_key);
     let mut writer = BackupWriter::begin(out, &header)?;
-    let visit = &mut |record| Ok(writer.record(&record)?);
-    let walked = match &keys {
-        Some(keys) => walk_unbundled(&**view, keys, visit),
-        None => content::walk(&**view, visit),
-    };
-    walked.map_err(WalkError::into_io)?;
+    content::walk(&**view, &mut |record| Ok(writer.record(&record)?)).map_err(WalkError::into_io)?;
     writer.finish(|bytes| Ok(key.mac(bytes)))?;
     Ok(())
 }

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::grants::KeySet;
-use hyperion_vault_app_governance::record::walk_unbundled;
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::policy::{AdminPermit, Permit, call};
 use hyperion_vault_core::state::StateFault;
+use hyperion_vault_core::state::content;
 use hyperion_vault_core::state::table::{branch_keys, meta};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
@@ -122,8 +122,7 @@ impl BackupSnapshot {
     /// Writes the entire backup. Blocks the calling thread.
     pub(crate) fn write(self, out: impl Write) -> io::Result<()> {
         let mut writer = BackupWriter::begin(out, &self.header)?;
-        walk_unbundled(&*self.view, &self.keys, &mut |record| Ok(writer.record(&record)?))
-            .map_err(WalkError::into_io)?;
+        content::walk(&*self.view, &mut |record| Ok(writer.record(&record)?)).map_err(WalkError::into_io)?;
         writer.finish(|bytes| Ok(self.keys.current.mac(bytes)))?;
         Ok(())
     }

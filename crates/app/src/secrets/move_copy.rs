@@ -20,7 +20,7 @@ use hyperion_vault_core::policy::{Action, Denied, Operation, Principal, SecretPe
 use hyperion_vault_core::secret::{Secret, SecretId, VersionNumber};
 use hyperion_vault_core::state::command::{CopiedVersion, FinishCopy, StageCopy};
 use hyperion_vault_core::state::table::versions;
-use hyperion_vault_core::state::{Command, HISTORY_SINCE, Outcome, Refusal, preview};
+use hyperion_vault_core::state::{Command, Outcome, Refusal, preview};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::AssociatedData;
 
@@ -115,7 +115,6 @@ impl Secrets {
         if deleted.is_some_and(|deleted| deleted != from) {
             return Err(AppError::internal("the delete permit does not match the source of the move"));
         }
-        self.replica.require_level(HISTORY_SINCE).await?;
         let _reserved = self.reserve_any_version(from).await?;
         // Lock only the source. Locking both names could deadlock with a request in the opposite direction.
         let _lock = KeyTimeout::begin().lock(&self.replica, from).await?;
@@ -131,6 +130,9 @@ impl Secrets {
         let may_undelete =
             permits.undelete.as_ref().is_some_and(|permit| permit.name_for(Operation::Restore) == Ok(from));
         let job = CopyJob { from, source_id: source.id, to, id, moves: deleted.is_some(), may_undelete };
+        if job.moves {
+            audit.set_moved(source.id, id);
+        }
         let copy = self.copy(&job, expected, audit).await?;
         self.warn_of_lost_login(&source).await;
         environments::warn_of_removal(&self.replica.view(), from);

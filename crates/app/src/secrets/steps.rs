@@ -36,8 +36,6 @@ pub enum SecretStep<'a> {
         id: SecretId,
         to: SecretName,
         hidden: Hidden,
-        /// Whether another step records a move between the same names.
-        has_namesake: bool,
     },
     Hide(SecretName, SecretId),
     /// Takes the name that the secret had.
@@ -56,7 +54,8 @@ pub enum Content<'a> {
 
 impl SecretStep<'_> {
     /// Returns the records that the step would have as a request of its own. The access record follows these.
-    pub fn records(&self, mount: &Mount, request: &AuditContext) -> Vec<AuditContext> {
+    /// `prepared` is the result of [`Secrets::prepare_steps`], which has the IDs of the new secrets.
+    pub fn records(&self, mount: &Mount, prepared: &[Command], request: &AuditContext) -> Vec<AuditContext> {
         let record = |action, name: &SecretName| {
             let mut step = request.for_step(action);
             step.set_mount(mount.additional_path());
@@ -71,7 +70,13 @@ impl SecretStep<'_> {
         match self {
             SecretStep::Create(name, content) => {
                 let mut created = record(Action::SecretCreate, name);
-                created.version(VersionNumber::FIRST.get());
+                for command in prepared {
+                    if let Command::CreateSecret(new) = command
+                        && new.name == *name
+                    {
+                        created.version_of(new.id, VersionNumber::FIRST);
+                    }
+                }
                 if !matches!(content, Content::Supplied(_)) {
                     created.set_effect(AccessEffect::Undisclosed);
                 }
@@ -80,11 +85,18 @@ impl SecretStep<'_> {
                 copied.set_effect(AccessEffect::KeyCopy);
                 vec![created, copied]
             }
-            SecretStep::Expect(..) | SecretStep::MoveDeleted { has_namesake: true, .. } => Vec::new(),
-            SecretStep::MoveDeleted { from, to, .. } => {
-                vec![transfer(Action::SecretMove, &from.visible(), to)]
+            SecretStep::Expect(..) => Vec::new(),
+            SecretStep::Move { from, id, to } | SecretStep::MoveDeleted { from, id, to, .. } => {
+                let mut moved = transfer(Action::SecretMove, &from.visible(), to);
+                for command in prepared {
+                    if let Command::FinishCopy(copy) = command
+                        && copy.source_id == *id
+                    {
+                        moved.set_moved(*id, copy.id);
+                    }
+                }
+                vec![moved]
             }
-            SecretStep::Move { from, to, .. } => vec![transfer(Action::SecretMove, from, to)],
             SecretStep::Hide(name, _) => vec![record(Action::SecretDelete, name)],
             SecretStep::Undelete(name, _) => vec![record(Action::SecretUndelete, name)],
         }
@@ -136,7 +148,7 @@ impl Secrets {
                 SecretStep::Move { from, id, to } => {
                     commands.push(self.stage_move((from, *id), to, is_dry_run, deadline).await?);
                 }
-                SecretStep::MoveDeleted { from, id, to, hidden, .. } => {
+                SecretStep::MoveDeleted { from, id, to, hidden } => {
                     commands.push(self.stage_move((from, *id), to, is_dry_run, deadline).await?);
                     commands.push(Command::HideSecret(HideSecret {
                         name: to.clone(),

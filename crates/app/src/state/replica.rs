@@ -1,6 +1,7 @@
 //! This node's replica of the state. All reads and changes by use cases go through it.
 
-pub(crate) mod field_levels;
+mod field_levels;
+mod floor;
 pub mod request;
 mod sealed_records;
 mod time;
@@ -14,13 +15,12 @@ use futures::future::BoxFuture;
 use hyperion_vault_audit::{AuditContext, AuditError};
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::notification::NOTIFICATIONS_SINCE;
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::state::rights::{RightsChange, preview_rights};
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::table::rewrap::Pass;
 use hyperion_vault_core::state::{
-    CONDITIONS_SINCE, Command, Effect, FIRST_FEATURE_LEVEL, Outcome, Refusal, ReserveUse, StateFault, preview,
+    Command, Effect, FIRST_FEATURE_LEVEL, Outcome, Refusal, ReserveUse, StateFault, preview,
 };
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, timeout};
@@ -259,14 +259,6 @@ impl Replica {
         self.consensus.staleness()
     }
 
-    /// Whether every member supports conditional commands.
-    ///
-    /// # Errors
-    /// [`StateFault`].
-    pub fn supports_conditions(&self) -> Result<bool, StateFault> {
-        self.has_level(CONDITIONS_SINCE)
-    }
-
     /// The feature level never decreases, so the state is read only until it has been reached.
     pub(crate) fn has_level(&self, needed: u32) -> Result<bool, StateFault> {
         if self.level_seen.load(Ordering::Acquire) >= needed {
@@ -335,9 +327,9 @@ impl Replica {
         command: Command,
         audit: &mut AuditContext,
     ) -> Result<Effect, ChangeError> {
-        let command = self.attributed(command, audit)?;
+        let command = command.attributed(|| audit.author());
         let command = request::add_conditions(command)?;
-        self.wait_for_level(command.level()).await?;
+        self.wait_for_support(&command).await?;
         let (previewed, rights) = self.check_state(|view| self.preview_effect(&command, view)).await?;
         audit_effect(&previewed, audit);
         let class = command.reserve_use(&*self.view())?;
@@ -359,11 +351,6 @@ impl Replica {
                 Err(ChangeError::Refused(refusal))
             }
         }
-    }
-
-    /// Makes the change log name the caller, once every member supports that.
-    pub(crate) fn attributed(&self, command: Command, audit: &AuditContext) -> Result<Command, StateFault> {
-        Ok(if self.has_level(NOTIFICATIONS_SINCE)? { command.attributed(|| audit.author()) } else { command })
     }
 
     /// Waits briefly for a feature level, which a new cluster is about to reach. A timeout is not an error: the later
@@ -423,7 +410,7 @@ impl Replica {
     ) -> BoxFuture<'_, Result<Outcome, AppError>> {
         Box::pin(async move {
             let command = request::add_conditions(command)?;
-            self.wait_for_level(command.level()).await?;
+            self.wait_for_support(&command).await?;
             // Detect corrupt rows now, because hitting one during apply would halt the node.
             preview(&command, self.clock.now(), &*self.view())?;
             self.propose(command).await
@@ -501,8 +488,8 @@ impl Replica {
 /// Adds the version or pass number from an effect to the audit record.
 fn audit_effect(effect: &Effect, audit: &mut AuditContext) {
     match effect {
-        Effect::Secret(secret) => audit.version(secret.current.get()),
-        Effect::Pending(secret) => audit.version(secret.current.next().get()),
+        Effect::Secret(secret) => audit.version_of(secret.id, secret.current),
+        Effect::Pending(secret) => audit.version_of(secret.id, secret.current.next()),
         Effect::RewrapBegun { number } => audit.pass(&Pass { number: *number, ..Pass::default() }),
         Effect::RewrapEnded(ended) => audit.pass(&ended.pass),
         _ => {}

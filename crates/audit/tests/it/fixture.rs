@@ -31,6 +31,7 @@ pub(crate) fn read_event(name: &str) -> Event {
         source: None,
         effect: None,
         retargeted: false,
+        uid: None,
         access: None,
         grants: Vec::new(),
         claimed: None,
@@ -44,8 +45,11 @@ pub(crate) fn read_event(name: &str) -> Event {
 
 /// Builds a batch read event from secret names and the versions returned.
 pub(crate) fn batch_read_event(secrets: &[(&str, Option<u64>)]) -> Event {
-    let secrets =
-        secrets.iter().map(|(name, version)| BatchSecret { name: (*name).to_owned(), version: *version });
+    let secrets = secrets.iter().map(|(name, version)| BatchSecret {
+        name: (*name).to_owned(),
+        version: *version,
+        uid: None,
+    });
     Event {
         action: Action::SecretBatchRead,
         name: None,

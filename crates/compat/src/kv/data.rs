@@ -32,7 +32,7 @@ pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
     call.check_reader_address()?;
     let version = requested_version(call)?;
     let Some(found) = api.secrets.read_version(permit, version).await? else { return Ok(Reply::not_found()) };
-    call.audit.version(found.metadata.number.get());
+    call.audit.version_of(found.secret_id, found.metadata.number);
     let unknown = query::unknown(call.raw_query(), &["version"]);
     let unknown: Vec<&str> = unknown.iter().map(|name| &**name).collect();
     // A deleted version is a 404 with metadata, which lets clients distinguish it from a missing one.
@@ -215,7 +215,7 @@ fn authenticated_secret_name(call: &mut Call) -> Result<SecretName, RequestError
 
 /// Builds the response to a write: the metadata of the new version.
 fn write_reply(secrets: &Secrets, secret: &Secret, call: &mut Call) -> HandlerResult {
-    call.audit.version(secret.current.get());
+    call.audit.version_of(secret.id, secret.current);
     let settings = secrets.history_settings(&secret.name)?;
     Ok(Reply::json(&Version::written(secret, &settings.custom_metadata)))
 }

@@ -27,7 +27,7 @@ pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
     call.check_reader_address()?;
     let Some(found) = api.secrets.read_version(permit, None).await? else { return Ok(Reply::not_found()) };
     let Some(payload) = &found.payload else { return Ok(Reply::not_found()) };
-    call.audit.version(found.metadata.number.get());
+    call.audit.version_of(found.secret_id, found.metadata.number);
     let data = response::data(payload);
     let configured = lease_duration(api, &data, call)?;
     let limit = found.rotates_in.map(|left| left.clamp(ROTATING_REFRESH_MIN, ROTATING_REFRESH_MAX));
@@ -49,7 +49,7 @@ fn lease_duration(api: &VaultApi, data: &[u8], call: &Call) -> Result<Seconds, R
         return Ok(Seconds::ZERO);
     }
     let hint = serde_json::from_slice::<RefreshHint<'_>>(data).ok().and_then(|hint| hint.ttl.or(hint.lease));
-    Ok(match hint.and_then(|hint| duration::parse(hint.get().trim_matches('"')).ok()) {
+    Ok(match hint.and_then(|hint| duration::parse_stored(hint.get().trim_matches('"')).ok()) {
         Some(ttl) => ttl,
         None => {
             let settings = api.secret_mounts.settings(call.mount())?;
@@ -72,6 +72,6 @@ pub(crate) async fn write(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Ha
     let data = serde_json::from_slice(&body).map_err(|_| InvalidFields::NotAnObject)?;
     let new = WriteRequest { data, cas: None };
     let secret = store(&api.secrets, &name, &new, call).await?;
-    call.audit.version(secret.current.get());
+    call.audit.version_of(secret.id, secret.current);
     Ok(Reply::no_content())
 }

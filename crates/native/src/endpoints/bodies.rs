@@ -1,8 +1,8 @@
 //! The wire types and media types that the endpoint table names.
 
 pub(super) use hyperion_vault_api::access::{
-    AccessAnswer, ChangePasswordRequest, ListedShare, PersonRequest, ProjectAccessListing, SetupReport,
-    SetupRequest, SubjectListing,
+    AccessReport, ChangePasswordRequest, PersonRequest, ProjectAccess, SetupReport, SetupRequest, ShareInfo,
+    SubjectList,
 };
 pub(super) use hyperion_vault_api::access_requests::{
     AccessRequest, EndAccessRequest, NewAccessRequest, RequestDecision, RequestRule, RequestRuleChange,
@@ -10,27 +10,25 @@ pub(super) use hyperion_vault_api::access_requests::{
 pub(super) use hyperion_vault_api::audit::{AuditHeads, AuditMatches, AuditPage, AuditStatus};
 pub(super) use hyperion_vault_api::audit_discard::{AuditDiscard, AuditDiscardRequest};
 pub(super) use hyperion_vault_api::audit_export::{AuditLines, AuditRange};
-pub(super) use hyperion_vault_api::backup::{
-    BACKUP_MEDIA_TYPE, RestoreEffects, RestorePlan, RestorePreview, ScheduledBackups,
-};
+pub(super) use hyperion_vault_api::backup::{BACKUP_MEDIA_TYPE, RestorePlan, ScheduledBackups};
 pub(super) use hyperion_vault_api::browser_login::{RedeemLoginRequest, RedeemedLogin};
-pub(super) use hyperion_vault_api::cluster::{AddNodeRequest, MemberAnswer, StepDownAnswer, TimeRewind};
+pub(super) use hyperion_vault_api::cluster::{
+    AddNodeRequest, ClusterInfo, MemberAnswer, StepDownAnswer, TimeRewind,
+};
 pub(super) use hyperion_vault_api::evidence::AccessEvidence;
 pub(super) use hyperion_vault_api::history::{
-    CopyRequest, DeletedSecret, OpenShareRequest, OpenedShare, RelocateRequest, RollbackBody, ShareAnswer,
-    ShareRequest, UndeleteRequest, VersionEntry,
+    CopyRequest, DeletedSecret, OpenShareRequest, OpenedShare, RelocateRequest, RollbackRequest,
+    SecretMaterial, ShareAnswer, ShareRequest, UndeleteRequest, VersionEntry,
 };
 pub(super) use hyperion_vault_api::import::ImportRequest;
 pub(super) use hyperion_vault_api::invitations::{InvitationRequest, IssuedInvitation};
 pub(super) use hyperion_vault_api::kept::{KeptAccess, KeptAccessRequest, KeptInProjectRequest};
-pub(super) use hyperion_vault_api::kms::{KeyVerification, KmsStatus, RewrapAnswer, RewrapDetails};
+pub(super) use hyperion_vault_api::kms::{KeyVerification, KmsStatus, RewrapAnswer, RewrapStatus};
 pub(super) use hyperion_vault_api::layers::{LayersRequest, ProjectDetails};
-pub(super) use hyperion_vault_api::lockouts::LockoutDetails;
-pub(super) use hyperion_vault_api::material::{
-    ChangeSecretBody, CreateSecretBody, MERGE_PATCH_MEDIA_TYPE, MetadataAnswer,
-};
+pub(super) use hyperion_vault_api::lockouts::LockoutInfo;
+pub(super) use hyperion_vault_api::material::MERGE_PATCH_MEDIA_TYPE;
 pub(super) use hyperion_vault_api::notifications::{
-    AddedDestination, DestinationBody, DestinationChoice, DestinationDetails, DestinationTest,
+    AddedDestination, DestinationChoice, DestinationInfo, DestinationRequest, DestinationTest,
     OfferedDestination,
 };
 pub(super) use hyperion_vault_api::offboarding::{
@@ -52,14 +50,15 @@ pub(super) use hyperion_vault_api::projects::{
     ProjectSettingsRequest, PutProjectRequest, RenameProjectRequest, UndeleteEnvironmentRequest,
 };
 pub(super) use hyperion_vault_api::protection::{ProtectionPlan, ProtectionRequest};
-pub(super) use hyperion_vault_api::roles::{CreateRoleBody, RoleDetails, SetPermissionsBody};
+pub(super) use hyperion_vault_api::roles::{CreateRoleRequest, RoleInfo, SetPermissionsRequest};
 pub(super) use hyperion_vault_api::row_keys::{ReplaceKeyRequest, RowKeys};
 pub(super) use hyperion_vault_api::secrets::{
-    BatchReadRequest, SecretValue, VerifyAnswer, VerifyRequest, VersionInfo,
+    BatchReadRequest, CreateSecretRequest, SecretMetadata, UpdateSecretRequest, VerifyAnswer, VerifyRequest,
+    VersionInfo,
 };
 pub(super) use hyperion_vault_api::temporary::{TemporaryAccess, TemporaryAccessRequest};
 pub(super) use hyperion_vault_api::tokens::{
-    GivenTokenInfo, IssueTokenBody, IssuedToken, TokenDetails, TokenInfo, TokenValueRequest,
+    GivenTokenInfo, IssueTokenRequest, IssuedToken, TokenDetails, TokenInfo, TokenValueRequest,
 };
 pub(super) use hyperion_vault_api::usage::{FreeUsageRequest, FreedUsage, UsageInfo};
 pub(super) use hyperion_vault_api::uses::UseReport;

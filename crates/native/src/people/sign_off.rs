@@ -44,6 +44,7 @@ pub(super) fn key_verdict(finding: &Finding) -> KeyVerdict {
     wire.id = finding.place.id();
     wire.key.clone_from(&finding.key);
     wire.verdict = finding.verdict.as_str().into();
+    wire.result = finding.result();
     wire.settled = finding.is_settled();
     wire.advice = finding.verdict.advice().into();
     wire.confirmed = finding.confirmed.as_ref().map(sign_off);

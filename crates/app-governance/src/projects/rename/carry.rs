@@ -57,18 +57,7 @@ impl Planner<'_, '_> {
                 continue;
             };
             self.add_step("move", format_args!("deleted secret {name} to {to}"));
-            let has_namesake =
-                live.iter().any(|other| other.name == name)
-                    || self.plan.secrets.iter().any(
-                        |step| matches!(step, SecretStep::MoveDeleted { to: other, .. } if *other == to),
-                    );
-            self.plan.secrets.push(SecretStep::MoveDeleted {
-                from: secret.name,
-                id: secret.id,
-                to,
-                hidden,
-                has_namesake,
-            });
+            self.plan.secrets.push(SecretStep::MoveDeleted { from: secret.name, id: secret.id, to, hidden });
         }
         Ok(())
     }

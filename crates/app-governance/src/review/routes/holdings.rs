@@ -104,6 +104,11 @@ impl Holdings {
         self.restores_since(from).any(|restore| restore <= until)
     }
 
+    /// Whether a restore may have followed this request.
+    pub(crate) fn is_restored_after(&self, at: Stamp) -> bool {
+        self.restores.iter().any(|restore| !restore.precedes(at))
+    }
+
     pub(crate) fn restores_since(&self, from: Timestamp) -> impl Iterator<Item = Timestamp> {
         self.restores.iter().map(|restore| restore.time).filter(move |restore| from <= *restore)
     }

@@ -88,6 +88,7 @@ mod tests {
             source: None,
             effect: None,
             retargeted: false,
+            uid: None,
             access: None,
             grants: Vec::new(),
             claimed: None,

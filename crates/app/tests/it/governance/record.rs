@@ -137,7 +137,7 @@ impl Process {
         let disclosures = self.current().await.disclosures(&ada()).unwrap().into_iter();
         let mut paths: Vec<_> = disclosures
             .map(|disclosure| match disclosure.what {
-                Disclosed::Secret(path) => path,
+                Disclosed::Secret(path, _) => path,
                 other => panic!("{other:?}"),
             })
             .collect();
@@ -446,7 +446,7 @@ async fn each_creator_of_a_reused_name_inherits_only_their_own_facts() {
     let left = recorded.disclosures(&Reader::Token("job".into())).unwrap();
     assert_eq!(
         Vec::from_iter(left.into_iter().map(|one| one.what)),
-        [Disclosed::Secret("/secret/both".into())]
+        [Disclosed::Secret("/secret/both".into(), None)]
     );
 }
 
@@ -486,9 +486,8 @@ async fn a_retried_write_stays_in_the_record() {
     assert_eq!(history.writes.last().map(|write| &write.by), Some(&ada()));
 }
 
-/// Regression test: the read seemed older than the secret, which reopened a confirmed list.
 #[tokio::test]
-async fn an_inherited_read_keeps_its_time() {
+async fn an_inherited_read_dates_from_the_creation_of_the_token() {
     let machine = Machine::new().await;
     let process = machine.start();
     process.issue("parent", "job").await;
@@ -498,5 +497,5 @@ async fn an_inherited_read_keeps_its_time() {
     process.clean_up().await;
     let inherited = process.current().await.disclosures(&Reader::Token("parent".into())).unwrap().remove(0);
     assert!(inherited.parts[0].1.first.time < read_at);
-    assert_eq!(inherited.not_before.map(|at| at.time), Some(read_at));
+    assert_eq!(inherited.parts[0].1.last.time, read_at);
 }

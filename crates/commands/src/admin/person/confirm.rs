@@ -97,8 +97,7 @@ pub(super) fn verdict_table(verdicts: &[&KeyVerdict]) -> String {
     for one in verdicts {
         let status = match &one.confirmed {
             Some(done) => format!("confirmed by {} at {}", done.by, whole_secs(&done.at)),
-            None if one.settled => "proven".to_owned(),
-            None => "open".to_owned(),
+            None => one.result.label().to_owned(),
         };
         groups.entry((&one.id, &one.verdict, status)).or_default().push(one.key.as_deref().unwrap_or("-"));
         advice.extend((!one.settled).then(|| printable(&format!("{}: {}", one.verdict, one.advice))));

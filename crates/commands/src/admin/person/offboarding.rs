@@ -1,11 +1,10 @@
 //! `hyperion-vault user offboard` and `clean-up`.
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use clap::Args;
-use hyperion_vault_api::access::OffboardingReport;
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::offboarding::{
-    CleanUpReport, CleanUpRequest, ExposedItem, ExposureReport, Offboarding,
+    CleanUpReport, CleanUpRequest, ExposedItem, ExposureReport, Offboarding, OffboardingResult,
 };
 use hyperion_vault_core::shell::ShellCommand;
 
@@ -60,7 +59,7 @@ pub(in crate::admin) struct CleanUp {
 
 #[derive(Args)]
 struct Strictness {
-    /// Also exit with 1 if anything on the list is neither rotated nor confirmed
+    /// Also exit with 1 unless the result is settled: everything on the list is rotated or confirmed
     #[arg(long)]
     strict: bool,
 }
@@ -68,11 +67,12 @@ struct Strictness {
 impl Strictness {
     fn check(&self, exposure: &ExposureReport) -> anyhow::Result<()> {
         ensure!(exposure.gaps.is_empty(), "the list is incomplete, because {}", exposure.gaps.join(", and "));
-        if self.strict {
-            let verdicts = exposure.verdicts.as_ref().context("--strict needs a newer server; upgrade it")?;
-            let open = verdicts.iter().filter(|one| !one.settled).count();
-            ensure!(open == 0, "values and credentials that may still work: {open}; replace or confirm them");
-        }
+        ensure!(
+            !self.strict || exposure.result == OffboardingResult::Settled,
+            "the result is \"{}\"; values and credentials that may still work: {}; replace or confirm them",
+            exposure.result.label(),
+            exposure.verdicts.iter().filter(|one| one.result != OffboardingResult::Settled).count()
+        );
         Ok(())
     }
 }
@@ -81,10 +81,9 @@ impl Offboard {
     pub(super) async fn run(&self, client: &Client, full_name: &str) -> anyhow::Result<()> {
         let warning = format!("{} will be disabled, and their tokens, leases and shares revoked.", self.name);
         self.confirmation.require(&warning, &self.name)?;
-        let done = client.offboard_in_detail(full_name).await.map_err(with_hint)?;
-        let exposure = done.exposure.clone().unwrap_or_else(|| from_older_server(&done.report));
-        output::print(&self.format, &done, |done| describe_offboarding(done, &exposure))?;
-        self.strictness.check(&exposure)
+        let done = client.offboard(full_name).await.map_err(with_hint)?;
+        output::print(&self.format, &done, describe_offboarding)?;
+        self.strictness.check(&done.exposure)
     }
 }
 
@@ -113,9 +112,10 @@ impl CleanUp {
     }
 }
 
-fn describe_offboarding(done: &Offboarding, exposure: &ExposureReport) -> String {
-    let name = printable(&done.report.name);
-    let mut head = vec![format!("disabled {name}; tokens revoked: {}", done.report.revoked_tokens)];
+fn describe_offboarding(done: &Offboarding) -> String {
+    let exposure = &done.exposure;
+    let name = printable(&done.name);
+    let mut head = vec![format!("disabled {name}; tokens revoked: {}", done.revoked_tokens)];
     for (label, count) in [
         ("leases queued for revocation", done.queued_leases),
         ("SSH certificates revoked", done.revoked_certificates),
@@ -127,7 +127,7 @@ fn describe_offboarding(done: &Offboarding, exposure: &ExposureReport) -> String
     let next = exposure.plan.as_ref().map(|_| {
         format!("\nto revoke and rotate, run `{}`", ShellCommand::new("user clean-up").operands([&name]))
     });
-    format!("{}\n{}{}", head.join("; "), describe(&done.report.name, exposure), next.unwrap_or_default())
+    format!("{}\n{}{}", head.join("; "), describe(&done.name, exposure), next.unwrap_or_default())
 }
 
 fn describe_clean_up(report: &CleanUpReport) -> String {
@@ -144,13 +144,13 @@ pub(super) fn describe(name: &str, exposure: &ExposureReport) -> String {
 
 /// `next` introduces the command that confirms values.
 pub(in crate::admin) fn describe_exposure(name: &str, exposure: &ExposureReport, next: &str) -> String {
-    let mut lines = vec![headline(exposure).to_owned()];
+    let mut lines = vec![format!("{}: {}", exposure.result.label(), headline(exposure))];
     lines.extend(describe_items(exposure));
     // The table of items already has the unchanged ones.
-    let verdicts = exposure.verdicts.iter().flatten();
-    let verdicts: Vec<_> = verdicts.filter(|one| one.settled || one.verdict != "unchanged").collect();
+    let verdicts: Vec<_> =
+        exposure.verdicts.iter().filter(|one| one.settled || one.verdict != "unchanged").collect();
     lines.extend((!verdicts.is_empty()).then(|| format!("\n{}", verdict_table(&verdicts))));
-    if verdicts.iter().any(|one| !one.settled && one.verdict != "elsewhere") {
+    if verdicts.iter().any(|one| one.result == OffboardingResult::Unknown) {
         let command = ShellCommand::new("user confirm --all").operands([printable(name)]);
         lines.push(format!("once you have checked them, {next} `{command}`"));
     }
@@ -159,14 +159,10 @@ pub(in crate::admin) fn describe_exposure(name: &str, exposure: &ExposureReport,
 }
 
 fn headline(exposure: &ExposureReport) -> &'static str {
-    if exposure.items.iter().any(|item| item.step != "none")
-        || exposure.verdicts.iter().flatten().any(|one| !one.settled)
-    {
+    if exposure.verdicts.iter().any(|one| one.result != OffboardingResult::Settled) {
         "they may still know or hold:"
     } else if !exposure.gaps.is_empty() {
         "nothing was found, but the list is incomplete"
-    } else if exposure.verdicts.is_none() {
-        "nothing was found, but this older server omits values that were partly edited or removed"
     } else if !exposure.acknowledged_gaps.is_empty() {
         "nothing is left, except for what the acknowledged gaps may hide"
     } else {
@@ -197,29 +193,4 @@ fn describe_items(exposure: &ExposureReport) -> Vec<String> {
     );
     lines.extend(advice.iter().zip(1..).map(|(text, number)| printable(&format!("[{number}] {text}"))));
     lines
-}
-
-fn from_older_server(report: &OffboardingReport) -> ExposureReport {
-    let item = |id: String, kind: &str, at: &str, is_missing: bool| {
-        let mut item = ExposedItem::default();
-        [item.kind, item.last_seen_at, item.state, item.step, item.advice] =
-            [kind, at, if is_missing { "missing" } else { "current" }, "manual", "Replace it."]
-                .map(str::to_owned);
-        item.id = id;
-        item
-    };
-    let secrets = report
-        .secrets
-        .iter()
-        .map(|it| item(format!("/{}/{}", it.mount, it.name), "secret", &it.last_seen_at, it.missing));
-    let tokens =
-        report.remaining_tokens.iter().map(|name| item(format!("token:{name}"), "token", "-", false));
-    let nodes = report.unreachable_nodes.iter().map(|node| format!("node {node} did not respond"));
-    let mut exposure = ExposureReport::default();
-    exposure.items = secrets.chain(tokens).collect();
-    exposure.gaps =
-        nodes.chain(report.partial.then(|| "the audit logs are too long to search".to_owned())).collect();
-    exposure.caveats =
-        vec!["this older server omits secrets engines, secret IDs and partly changed maps".to_owned()];
-    exposure
 }

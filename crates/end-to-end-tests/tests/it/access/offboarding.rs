@@ -63,7 +63,7 @@ async fn compares_values_key_by_key() {
     post(&vault, "secret/destroy/destroyed", json!({"versions": [1]})).await;
 
     let expected = [
-        "/secret/destroyed unverified manual b",
+        "/secret/destroyed unverified manual",
         "/secret/partly current manual nested renamed",
         "/secret/patched current manual b",
         "/secret/reverted current manual a b nested",
@@ -140,7 +140,7 @@ async fn follows_the_rollback_of_one_key() {
     post(&vault, "secret/destroy/lost", json!({"versions": [1]})).await;
     assert_eq!(
         items(&offboard(&vault).await),
-        ["/secret/kept current manual a", "/secret/lost unverified manual a"]
+        ["/secret/kept current manual a", "/secret/lost current manual b"]
     );
 }
 
@@ -161,9 +161,8 @@ async fn follows_a_rollback_and_a_restore_that_undoes_moves() {
     assert_eq!(crate::backup::restore(&vault, "", file).await.status(), 204);
     let expected = [
         "/kv/inside current manual a",
-        "/secret/away missing manual",
-        "/secret/moved unverified manual a",
-        "/secret/reverted unverified manual a",
+        "/secret/moved current manual a",
+        "/secret/reverted unverified manual",
     ];
     assert_eq!(items(&offboard(&vault).await), expected);
 }
@@ -192,6 +191,18 @@ async fn follows_a_login_that_has_left_its_entity() {
         );
         assert_eq!(status(&vault, &bob, "auth/token/lookup-self").await, 403);
     }
+}
+
+/// Regression test: the list of a deleted user was incomplete, because a new user had their name.
+#[tokio::test]
+async fn a_new_user_of_the_same_name_is_someone_else() {
+    let (vault, _) = with_ada().await;
+    vault.expect(Method::DELETE, "/v1/auth/userpass/users/ada", Value::Null, 204).await;
+    post(&vault, "auth/userpass/users/ada?expected_revision=", json!({"password": "second"})).await;
+    let people = get(&vault, "admin/people").await;
+    let former = texts(&people["subjects"], "/name").into_iter().find(|name| name.contains('~')).unwrap();
+    let report = post(&vault, "admin/people/offboard", json!({"name": former})).await;
+    assert_eq!(report["exposure"]["result"], "settled", "{report}");
 }
 
 #[tokio::test]
@@ -398,10 +409,10 @@ async fn a_confirmation_covers_only_what_was_previewed() {
         .await;
     post_as(&vault, ADMIN, "admin/people/confirm", json!({"name": "ada", "harmless": true}), 400).await;
 
-    // The fields of earlier releases still list only the values that are in use.
+    // The items list only the values that are in use.
     let report = offboard(&vault).await;
     assert_eq!([&report["secrets"], &report["exposure"]["items"]], [&json!([]); 2]);
-    assert!(report["exposure"]["caveats"].to_string().contains("nobody has confirmed: 1"), "{report}");
+    assert_eq!(report["exposure"]["result"], "unknown");
 }
 
 #[tokio::test]
@@ -419,7 +430,7 @@ async fn the_web_ui_confirms_verdicts_and_acknowledges_gaps() {
     let gaps = get(&vault, "admin/access/gaps").await;
     tab.open("/ui/gaps").await.press(&format!("acknowledge={}", texts(&gaps["gaps"], "/id")[0]), &[]).await;
     tab.shows("Reopen").open("/ui/person?name=ada").await.press("offboard", &[]).await;
-    tab.shows("acknowledged by").shows("Open verdicts");
+    tab.shows("acknowledged by").shows("Open verdicts").shows("Result: still to change");
     let one = plan(&["a"]).await;
     for (button, result) in [
         (format!("confirm_verdict={one} /secret/app"), "Confirmed 1 verdict"),
@@ -429,5 +440,5 @@ async fn the_web_ui_confirms_verdicts_and_acknowledges_gaps() {
     ] {
         tab.press(&button, &[]).await.shows(result);
     }
-    tab.lacks("Open verdicts");
+    tab.lacks("Open verdicts").shows("Result: settled");
 }

@@ -86,10 +86,16 @@ impl Values {
         }
     }
 
-    /// Checks that the report has each key that still has a value that they know.
+    /// Checks that the report has each key that still has a value that they know, or calls its whole secret unknown.
     pub(super) async fn expect_named(&self, company: &Company<'_>, report: &Value) {
         let items = report["exposure"]["items"].as_array().unwrap();
         let listed = |name: &str| items.iter().find(|item| item["id"] == format!("/secret/{name}"));
+        let is_unknown = |name: &str| {
+            let mut verdicts = report["exposure"]["verdicts"].as_array().unwrap().iter();
+            verdicts.any(|one| {
+                one["id"] == format!("/secret/{name}") && one["key"].is_null() && one["verdict"] == "unknown"
+            })
+        };
         for name in (0..NAMES).map(|number| format!("app/{number}")) {
             let Ok(read) = company.call(ADMIN, &format!("GET secret/data/{name}"), NONE).await else {
                 continue;
@@ -98,6 +104,7 @@ impl Values {
                 let item = listed(&name).filter(|item| item["state"] != "missing");
                 let keys = item.map(|item| item["keys"].as_array().unwrap());
                 let is_named = keys.is_some_and(|keys| keys.is_empty() || keys.contains(&json!(key)));
+                let is_named = is_named || is_unknown(&name);
                 let is_known = self.known.contains(value.as_str().unwrap());
                 assert!(is_named || !is_known, "they know {value} in {name}, which is not in {report:#}");
             }

@@ -98,10 +98,8 @@ impl Holdings {
             for event in events {
                 let span = Span { first: event.since, last: event.at };
                 let Some(is_certain) = acting.certainty(self, span) else { continue };
-                // The last request of a summarized period may be that of the reader's next holder.
-                let is_last_theirs = !may_be_summarized
-                    || acting.certainty(self, Span { first: event.at, ..span }) == Some(true);
-                let is_certain = is_certain && is_last_theirs && event.is_certain;
+                // A summarized period may include the requests of the reader's other holders.
+                let is_certain = is_certain && !may_be_summarized && event.is_certain;
                 let holding =
                     Holding { at: event.at, is_certain, fingerprint: event.fingerprint, source: None };
                 self.load_history(&credential, recorded)?;

@@ -1,29 +1,21 @@
-//! Bundles give the same answers as the single rows of feature level 16, and stay few and small.
+//! Bundles lose no disclosure, and stay few and small.
 
 use std::error::Error;
 use std::ops::Range;
 
-use hyperion_vault_app_governance::record::{Disclosure, GapCause, Import, walk_unbundled};
+use hyperion_vault_app_governance::record::{Disclosure, GapCause, Import};
 use hyperion_vault_audit::Action;
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::ChangeFacts;
-use hyperion_vault_core::state::content::ContentRecord;
+use hyperion_vault_core::state::content::{self, ContentRecord};
 use hyperion_vault_core::state::table::facts::SealedFact;
-use hyperion_vault_core::state::table::meta::Cluster;
 
 use super::{ADA, Machine, Process, ada};
-use crate::fixtures::disk::edit;
 
 const BUNDLES_TABLE: u8 = 14;
 
 impl Machine {
-    fn set_level(&self, level: u32) {
-        let mut rows = self.env.disk.rows();
-        edit(&mut rows, b"\x01cluster", |cluster: &mut Cluster| cluster.feature_level = level);
-        self.env.disk.overwrite(rows);
-    }
-
     fn bundles(&self) -> Vec<SealedFact> {
         self.rows().into_iter().filter(|row| row.id[0] == BUNDLES_TABLE).collect()
     }
@@ -32,7 +24,7 @@ impl Machine {
         let view = self.node.replica.view();
         let keys = self.node.grants.keys_for(InternalCall, &*view).unwrap();
         let mut facts = Vec::new();
-        walk_unbundled::<Box<dyn Error>>(&*view, &keys, &mut |record| {
+        content::walk::<Box<dyn Error>>(&*view, &mut |record| {
             if let ContentRecord::Fact(fact) = record {
                 facts.push(fact);
             }
@@ -66,26 +58,14 @@ impl Process {
 }
 
 #[tokio::test]
-async fn an_upgrade_changes_no_answer() {
-    let mut answers = Vec::new();
-    for level in [16, 17] {
-        let machine = Machine::new().await;
-        machine.set_level(16);
-        let process = machine.start();
-        let mut history = Vec::new();
-        for version in 1..=60 {
-            process.store(ADA, 0..1 + version % 5, version).await;
-            machine.set_level(level);
-            assert!(machine.bundles().len() <= 10);
-            if version % 6 == 0 {
-                history.push(process.disclosures_of_ada().await);
-            }
-        }
-        assert_eq!(machine.bundles().is_empty(), level == 16);
-        assert_eq!(history[0].len(), 5);
-        answers.push(history);
+async fn repacking_keeps_few_bundles() {
+    let machine = Machine::new().await;
+    let process = machine.start();
+    for version in 1..=60 {
+        process.store(ADA, 0..1 + version % 5, version).await;
+        assert!(machine.bundles().len() <= 10);
     }
-    assert_eq!(answers[0], answers[1]);
+    assert_eq!(process.disclosures_of_ada().await.len(), 5);
 }
 
 #[tokio::test]
@@ -119,7 +99,7 @@ async fn an_interrupted_repacking_loses_and_repeats_nothing() {
 }
 
 #[tokio::test]
-async fn a_backup_has_single_rows_and_does_not_hide_an_altered_bundle() {
+async fn a_backup_keeps_bundles_and_does_not_hide_an_altered_bundle() {
     let machine = Machine::new().await;
     let process = machine.start();
     for (actor, secrets, version) in [(ADA, 0..1, 1), (ADA, 0..2, 2), (ADA, 1..3, 3), ("other", 4..6, 1)] {
@@ -135,7 +115,7 @@ async fn a_backup_has_single_rows_and_does_not_hide_an_altered_bundle() {
     };
     machine.restore_into(&target).await;
     assert_eq!(target.disclosures_of_ada().await, expected);
-    assert_eq!(other.bundles(), []);
+    assert_eq!(other.bundles().len(), 3);
     assert!(!doubts_all().await);
 
     let mut altered = machine.bundles().remove(0);

@@ -7,6 +7,7 @@ use hyperion_vault_pipeline::Call;
 
 use super::offboarding;
 use crate::display::pluralize;
+use crate::failure::sentence;
 use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::session::User;
@@ -84,7 +85,7 @@ fn add_table(page: &mut AdminPage, title: &'static str, findings: &[&Finding]) -
 fn row(page: &AdminPage, finding: &Finding) -> Result<Row, AppError> {
     let status = match &finding.confirmed {
         Some(done) => format!("Confirmed by {}, {}", done.by, page.frame.at(&done.at)),
-        None => finding.verdict.advice().to_owned(),
+        None => format!("{} {}", sentence(finding.result().label()), finding.verdict.advice()),
     };
     let texts = [finding.key.clone().unwrap_or_default(), finding.verdict.as_str().to_owned(), status];
     let mut row = Row::new(Link::plain(finding.place.id()), texts);
