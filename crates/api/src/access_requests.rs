@@ -17,7 +17,7 @@ pub struct RequestRuleChange {
     pub requesters: Option<String>,
     /// The group that decides. An empty name restores the default, which is the owners and admins.
     pub approvers: Option<String>,
-    /// The group whose requests are granted at once. An empty name removes it.
+    /// The group whose requests are granted at once. It needs a destination that would be notified. An empty name removes it.
     pub on_call: Option<String>,
     /// From 1 second to 90 days. At first 8 hours.
     pub max_duration_secs: Option<u64>,
@@ -63,7 +63,8 @@ pub struct NewAccessRequest {
     pub reason: String,
 }
 
-/// `POST /v1/admin/access-requests/{name}/approve`, `/deny`, `/withdraw` and `/acknowledge`.
+/// `POST /v1/admin/access-requests/{name}/approve`, `/deny`, `/withdraw` and `/acknowledge`. Denying a granted request ends
+/// its grant.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -101,7 +102,7 @@ pub struct AccessRequest {
     pub project: String,
     pub environment: String,
     pub level: String,
-    /// The environments that the access also reads, as `PROJECT/ENVIRONMENT`.
+    /// The environments that the access also reads, as `PROJECT/ENVIRONMENT`. A further one cancels a pending request.
     pub layers: Vec<String>,
     pub reason: String,
     pub requested_secs: u64,
@@ -124,6 +125,8 @@ pub struct AccessRequest {
     pub ends_at: Option<String>,
     /// Whether the grant is in force.
     pub active: bool,
+    /// Why the caller's token lacks the access that their request gave. Only set when a single request is read.
+    pub blocked: Option<String>,
     /// Who ended the grant early, and why.
     pub ended: Option<RequestStep>,
     /// Why the caller cannot approve a pending request.
@@ -131,6 +134,7 @@ pub struct AccessRequest {
     /// Whether it is the caller's own, which they can withdraw while it is pending.
     pub own: bool,
     pub can_approve: bool,
+    /// Whether the caller can deny a pending request, or end the grant of a granted one.
     pub can_deny: bool,
     pub can_acknowledge: bool,
 }

@@ -7,6 +7,7 @@
 
 mod announcement;
 mod credentials;
+mod held;
 mod kept;
 mod logins;
 mod members;
@@ -36,7 +37,7 @@ pub use credentials::{ListedCredential, NewCredential, ProjectToken};
 pub use hyperion_vault_core::access_request::RequestState;
 pub use kept::{Kept, KeptItem, Taken};
 pub use logins::{LOGIN_PROVIDERS, login_questions};
-pub use members::{Access, Grantee, Member};
+pub use members::Grantee;
 pub use requests::{ListedRequest, ListedStep, NewRequest, RequestAction};
 pub use temporary::{ListedGrant, TemporaryChange};
 

@@ -9,7 +9,6 @@ mod advice;
 mod change;
 pub(crate) mod credentials;
 mod delete;
-mod environment_ids;
 mod folder;
 pub(crate) mod holders;
 mod layers;
@@ -18,11 +17,11 @@ mod owners;
 pub(crate) mod participants;
 mod plan;
 mod previews;
+pub(crate) mod profile;
 mod put;
 mod rename;
 mod request_rule;
 mod reviewable;
-mod role_access;
 mod role_names;
 pub(crate) mod roles;
 mod settings;
@@ -63,7 +62,6 @@ pub use owners::{FoundOwners, NamedOwner, OwnerNames};
 pub use previews::{ListedPreview, PreviewAction, PreviewChange, PreviewExpiry};
 pub(crate) use request_rule::DURATION_DAYS_MAX;
 pub use request_rule::{ListedRule, RuleChange};
-pub use role_access::RoleAccess;
 pub use tokenless::{FolderChange, TokenlessReaders};
 
 pub(crate) const NO_SUCH_ENVIRONMENT: AppError = AppError::NotFound(
@@ -137,7 +135,7 @@ impl Projects {
     pub(crate) fn put_command(&self, view: &View, project: &Project) -> Result<Command, AppError> {
         let mount = Project::namespace();
         let name = row_name(&project.folder)?;
-        let setting = ClusterSetting::Project(Box::new(environment_ids::as_stored(view, project)?));
+        let setting = ClusterSetting::Project(Box::new(project.clone()));
         let mac = self.grants.mac(&cluster_settings::mac_input(&mount, &name, &setting)?)?;
         let replaces =
             cluster_settings::get(&**view, &mount, SettingKind::Project, &name)?.map(|old| old.mac);

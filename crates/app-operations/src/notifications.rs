@@ -32,12 +32,9 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::grants::GrantVerifier;
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::access_event::ACCESS_EVENTS_SINCE;
 use hyperion_vault_core::auth::{ClusterSetting, GuardedBytes, SettingKind};
 use hyperion_vault_core::name::Author;
-use hyperion_vault_core::notification::{
-    Destination, Format, Incident, NOTIFICATIONS_SINCE, Progress, Subscription,
-};
+use hyperion_vault_core::notification::{Destination, Format, Incident, Progress, Subscription};
 use hyperion_vault_core::policy::AdminPermit;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::table::meta;
@@ -128,8 +125,6 @@ impl Notifications {
         let stored = self.find(&*self.replica.view(), &name)?.filter(|_| new.replace);
         let subscription = new
             .subscription(&*self.replica.view(), stored.as_ref().map(|row| &row.destination.subscription))?;
-        let level = if subscription.access.is_some() { ACCESS_EVENTS_SINCE } else { NOTIFICATIONS_SINCE };
-        self.replica.require_level(level).await?;
         if meta::key_ring(&*self.replica.view())?.is_none() {
             return Err(AppError::unavailable(
                 "stored settings are not encrypted yet; try again",
@@ -154,6 +149,7 @@ impl Notifications {
                 _ => destination.subscription.clone(),
             };
             let progress = self.initial_progress(old, &subscription, new.replace)?;
+            self.settings().keep_emergencies_announced(&self.replica.view(), &name, Some(&subscription))?;
             Ok(ClusterSetting::Destination(Box::new(Destination {
                 subscription,
                 progress,
@@ -197,6 +193,7 @@ impl Notifications {
         if !store::names(&*self.replica.view())?.contains(&name) {
             return Err(NO_SUCH_DESTINATION);
         }
+        self.settings().keep_emergencies_announced(&self.replica.view(), &name, None)?;
         self.settings().remove(&Destination::namespace(), SettingKind::Destination, &name, audit).await
     }
 

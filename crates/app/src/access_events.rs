@@ -1,15 +1,16 @@
 //! Queues [access events](AccessEvent) for the destinations of notifications that have subscribed to them.
 
+use std::collections::BTreeSet;
+
 use hyperion_vault_cluster::InternalCall;
-use hyperion_vault_core::access_event::{ACCESS_EVENTS_SINCE, AccessEvent, AccessEventKind};
+use hyperion_vault_core::access_event::{AccessEvent, AccessEventKind};
 use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::notification::{Destination, Subscription};
 use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_core::project::ProjectId;
+use hyperion_vault_core::project::{Project, ProjectId};
 use hyperion_vault_core::state::sealed::AsStored;
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
-use hyperion_vault_core::state::table::meta;
-use hyperion_vault_core::state::{Command, Outcome};
+use hyperion_vault_core::state::{Command, Outcome, SAFE_DEFAULTS_SINCE};
 
 use crate::cluster_settings::{ClusterSettings, auth_name};
 use crate::error::AppError;
@@ -38,7 +39,52 @@ impl ClusterSettings {
             true => (self.emergency_recipients(view, project)?, WAITING_EMERGENCIES_MAX),
             false => (self.recipients(view, |wanted| wanted.covers(&project))?, WAITING_STEPS_MAX),
         };
-        self.queue(view, &recipients, event, waiting_max, entropy)
+        if recipients.is_empty() {
+            return Ok(Vec::new());
+        }
+        let event = AccessEvent { layers: self.layers_of(view, project, event)?, ..event.clone() };
+        self.queue(view, &recipients, &event, waiting_max, entropy)
+    }
+
+    /// Returns the paths of the layers of the event's environments.
+    fn layers_of(
+        &self,
+        view: &View,
+        project: ProjectId,
+        event: &AccessEvent,
+    ) -> Result<Option<Vec<String>>, AppError> {
+        let all = self.grants.projects(view)?;
+        let Some(project) = all.iter().find(|it| it.id == project) else { return Ok(None) };
+        let mut paths = BTreeSet::new();
+        for environment in event.access.iter().filter_map(|(name, _)| project.environment(name)) {
+            let reach = project.reach(environment, &all).map_err(AppError::internal)?;
+            paths.extend(reach.layers.iter().map(|layer| layer.path.to_string()));
+        }
+        let is_stored = !paths.is_empty() && self.replica.has_level(SAFE_DEFAULTS_SINCE)?;
+        Ok(is_stored.then(|| Vec::from_iter(paths)))
+    }
+
+    /// Refuses to remove a destination, or to give it the subscription `new`, if nobody would then be told of the
+    /// emergencies of a project that has people on call.
+    pub fn keep_emergencies_announced(
+        &self,
+        view: &View,
+        destination: &AuthName,
+        new: Option<&Subscription>,
+    ) -> Result<(), AppError> {
+        let has_on_call =
+            |project: &&Project| project.environments.iter().any(|it| it.request_rule().allows_emergencies());
+        for project in self.grants.projects(view)?.iter().filter(has_on_call) {
+            let would_hear = |wanted: &Subscription| wanted.covers(&project.id) || is_fallback(wanted);
+            if !new.is_some_and(would_hear) && self.recipients(view, would_hear)? == [destination.clone()] {
+                return Err(AppError::Conflict(format!(
+                    "only {destination} is told when someone on call takes access to the project {}; first choose \
+                     another destination, or remove the on-call group with `project requests --on-call=`",
+                    project.folder
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Whether the message about an emergency would be queued for any destination.
@@ -86,7 +132,7 @@ impl ClusterSettings {
         if !own.is_empty() {
             return Ok(own);
         }
-        self.recipients(view, |wanted| wanted.problems && wanted.interval.is_none())
+        self.recipients(view, is_fallback)
     }
 
     fn recipients(
@@ -95,9 +141,6 @@ impl ClusterSettings {
         is_wanted: impl Fn(&Subscription) -> bool,
     ) -> Result<Vec<AuthName>, AppError> {
         let mut names = Vec::new();
-        if meta::feature_level(&**view)? < ACCESS_EVENTS_SINCE {
-            return Ok(names);
-        }
         for row in scan_settings(&**view, &Destination::namespace(), SettingKind::Destination) {
             if let Some(StoredSetting { name, setting: ClusterSetting::Destination(destination), .. }) =
                 self.grants.authentic(row?)?
@@ -140,6 +183,10 @@ impl ClusterSettings {
         }
         Ok(steps)
     }
+}
+
+fn is_fallback(wanted: &Subscription) -> bool {
+    wanted.problems && wanted.interval.is_none()
 }
 
 fn waiting(view: &View, destination: &AuthName) -> Result<Vec<StoredSetting>, AppError> {

@@ -8,9 +8,6 @@ use minicbor::{Decode, Encode};
 use crate::auth::AuthName;
 use crate::time::{Seconds, Timestamp};
 
-/// The first feature level with access events.
-pub const ACCESS_EVENTS_SINCE: u32 = 18;
-
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct AccessEvent {
     #[n(0)]
@@ -37,6 +34,10 @@ pub struct AccessEvent {
     /// The ID of the request.
     #[n(8)]
     pub request: Option<String>,
+    /// The paths of the layers that the access also reads. `None` if there are none, and below feature level
+    /// [`SAFE_DEFAULTS_SINCE`](crate::state::SAFE_DEFAULTS_SINCE).
+    #[n(9)]
+    pub layers: Option<Vec<String>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -91,6 +92,7 @@ impl AccessEvent {
             reason: String::new(),
             duration: None,
             request: None,
+            layers: None,
         }
     }
 

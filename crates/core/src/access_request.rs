@@ -8,7 +8,7 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 use crate::identity::{Identity, IdentityId, TemporaryGrant};
-use crate::project::{AccessLevel, Environment, EnvironmentId, Project, ProjectId};
+use crate::project::{AccessLevel, Environment, EnvironmentId, Layer, Project, ProjectId};
 use crate::time::{Seconds, Timestamp};
 
 /// The feature level of rules and requests.
@@ -62,6 +62,26 @@ impl RequestRule {
     pub const fn approvals(&self) -> u8 {
         if self.needs_two { 2 } else { 1 }
     }
+
+    /// Access to an environment also reads its layers, so its rule must not be a way around theirs. Names a setting in
+    /// which it would be. A layer that takes no requests sets no terms.
+    #[must_use]
+    pub fn conflict_with_layer(&self, layer: &RequestRule) -> Option<&'static str> {
+        let settings = [
+            (self.approvers != layer.approvers, "other approvers"),
+            (self.approvals() < layer.approvals(), "fewer approvals"),
+            (self.requesters != layer.requesters, "other requesters"),
+            (self.duration_max > layer.duration_max, "a longer time"),
+            (self.on_call.is_some() && self.on_call != layer.on_call, "another on-call group"),
+        ];
+        settings.into_iter().find(|(differs, _)| *differs && self.is_on && layer.is_on).map(|(_, name)| name)
+    }
+
+    /// Whether some people get access without an approval.
+    #[must_use]
+    pub const fn allows_emergencies(&self) -> bool {
+        self.is_on && self.on_call.is_some()
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -111,6 +131,10 @@ pub struct AccessRequest {
     /// Set together with [`RequestState::Granted`].
     #[n(11)]
     pub granted: Option<Granted>,
+    /// The layers that the environment had when the request was made, which are all that an approval covers. `None` if
+    /// there were none, and below feature level [`SAFE_DEFAULTS_SINCE`](crate::state::SAFE_DEFAULTS_SINCE).
+    #[n(12)]
+    pub layers: Option<Vec<EnvironmentId>>,
 }
 
 /// Who did something with a request, when and why.
@@ -147,7 +171,7 @@ pub struct Granted {
     pub is_emergency: bool,
     #[n(3)]
     pub acknowledged: Option<Step>,
-    /// Set if the holder or an owner ended the grant early.
+    /// Set if someone ended the grant early, or disabled its holder.
     #[n(4)]
     pub ended: Option<Step>,
 }
@@ -194,7 +218,36 @@ impl Environment {
     }
 }
 
+impl Project {
+    /// Returns the layers of an environment that are [in force](Project::reach), each with its project.
+    #[must_use]
+    pub fn layers_in_force<'a>(
+        &'a self,
+        environment: &Environment,
+        others: &'a [Project],
+    ) -> Vec<(&'a Project, &'a Environment)> {
+        let find = |layer: &Layer| {
+            let source = [self].into_iter().chain(others).find(|source| source.id == layer.project)?;
+            let found = source.environment_at(&layer.path)?;
+            (source.id == self.id || found.is_shared_with(&self.id)).then_some((source, found))
+        };
+        environment.layers().iter().filter_map(find).collect()
+    }
+
+    #[must_use]
+    pub fn layer_ids(&self, environment: &Environment, others: &[Project]) -> Vec<EnvironmentId> {
+        let layers = self.layers_in_force(environment, others);
+        layers.into_iter().map(|(source, layer)| source.id_of(layer)).collect()
+    }
+}
+
 impl AccessRequest {
+    /// Whether the request was made with this layer.
+    #[must_use]
+    pub fn covers(&self, layer: EnvironmentId) -> bool {
+        self.layers.iter().flatten().any(|own| *own == layer)
+    }
+
     #[must_use]
     pub const fn level(&self) -> AccessLevel {
         if self.can_write { AccessLevel::Write } else { AccessLevel::Read }
@@ -226,10 +279,16 @@ impl AccessRequest {
     /// Says why it could no longer be decided, even if it had neither been closed nor expired.
     #[must_use]
     pub fn cancellation(&self, projects: &[Project], rewinds: u64) -> Option<&'static str> {
-        match self.target(projects).map(|(_, environment)| environment.request_rule()) {
-            None => Some("the environment was deleted"),
-            Some(rule) if !rule.is_on || rule.times_off != self.times_off => Some("requests were turned off"),
-            Some(_) => (self.rewinds != rewinds).then_some("cluster time was rewound"),
+        let Some((project, environment)) = self.target(projects) else {
+            return Some("the environment was deleted");
+        };
+        let rule = environment.request_rule();
+        if !rule.is_on || rule.times_off != self.times_off {
+            Some("requests were turned off")
+        } else if !project.layer_ids(environment, projects).into_iter().all(|layer| self.covers(layer)) {
+            Some("the environment has a layer that the request does not cover; the requester can ask again")
+        } else {
+            (self.rewinds != rewinds).then_some("cluster time was rewound")
         }
     }
 
@@ -320,6 +379,19 @@ impl Identity {
         kept.push(new);
         self.requests = Some(kept);
         Ok(())
+    }
+
+    /// Ends the selected grants that have not ended yet, tells their requests, and returns them.
+    pub fn end_grants(
+        &mut self,
+        step: &Step,
+        is_selected: impl Fn(&TemporaryGrant) -> bool,
+    ) -> Vec<TemporaryGrant> {
+        let before = self.temporary_grants().to_vec();
+        self.end_temporary_grants(step.at, is_selected);
+        let ended = Vec::from_iter(self.temporary_grants().iter().filter(|it| !before.contains(it)).cloned());
+        self.note_ended(&ended, step);
+        ended
     }
 
     /// Tells the requests behind these grants who ended them, and why.

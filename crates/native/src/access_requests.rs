@@ -135,6 +135,7 @@ fn wire(listed: ListedRequest) -> AccessRequest {
     request.grant = listed.grant.map(|id| id.to_string());
     request.ends_at = listed.ends_at.map(rfc3339);
     request.active = listed.is_active;
+    request.blocked = listed.blocked;
     request.ended = listed.ended.map(step);
     request.obstacle = listed.obstacle;
     request.own = listed.is_own;

@@ -52,8 +52,8 @@ pub(crate) struct User {
     pub(crate) mounts: Vec<String>,
     /// The environments that the user may ask for.
     pub(crate) requestable: Arc<[ListedRule]>,
-    /// The number of access requests that the user can decide or acknowledge.
-    waiting_requests: u64,
+    /// The number of access requests that the user can decide or acknowledge. `None` if no open request concerns them.
+    waiting_requests: Option<u64>,
     has_engines: bool,
     has_password: bool,
     has_second_factor: bool,
@@ -106,7 +106,7 @@ impl WebUi {
             mounts: kv_mounts.map(|mount| mount.path.to_string()).collect(),
             // A damaged project record must not block the pages that report it. The list of requests shows the error.
             requestable: self.projects.requestable(&principal).unwrap_or_default().into(),
-            waiting_requests: self.owners.waiting(&principal).unwrap_or_default() as u64,
+            waiting_requests: self.owners.waiting(&principal).unwrap_or_default().map(|count| count as u64),
             has_engines: mounts.iter().any(|mount| mount.engine.is_some())
                 || FixedMount::ALL.iter().any(|fixed| principal.can_see_mount(fixed.path)),
             has_second_factor: !self.logins.own_factors(&principal)?.is_empty(),
@@ -215,8 +215,7 @@ impl User {
             sections: Sections {
                 create: self.principal.can_create_any(),
                 share: true,
-                requests: (self.waiting_requests > 0 || !self.requestable.is_empty())
-                    .then_some(self.waiting_requests),
+                requests: self.waiting_requests.or((!self.requestable.is_empty()).then_some(0)),
                 engines: is_admin || self.has_engines,
                 password: self.has_password,
                 second_factor: self.has_second_factor,

@@ -1,4 +1,4 @@
-//! Client methods for access requests. Older servers don't have these routes.
+//! Client methods for access requests.
 
 use hyperion_vault_core::time::Timestamp;
 
@@ -83,7 +83,7 @@ impl Client {
         self.decide_request(id, "/approve", body).await
     }
 
-    /// `POST /v1/admin/access-requests/{name}/deny`.
+    /// `POST /v1/admin/access-requests/{name}/deny`. If the request was granted, this ends its grant.
     pub async fn deny_request(&self, id: &str, body: &RequestDecision) -> Result<AccessRequest, ClientError> {
         self.decide_request(id, "/deny", body).await
     }

@@ -4,13 +4,12 @@
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::access_event::{ACCESS_EVENTS_SINCE, AccessEvent, AccessEventKind};
+use hyperion_vault_core::access_event::{AccessEvent, AccessEventKind};
 use hyperion_vault_core::identity::TemporaryGrant;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::project::{Project, ProjectId};
 use hyperion_vault_core::state::Command;
-use hyperion_vault_core::state::table::meta;
 
 use super::Owners;
 use super::members::level_of;
@@ -74,11 +73,7 @@ impl Owners {
         Ok(())
     }
 
-    /// Adds the commands that queue the event.
-    ///
-    /// Does nothing and returns `None` if the event names no environment, or if the cluster may still have an older
-    /// node. Such a node does not record which grant allowed a read, so the audit log must not suggest that it has all
-    /// reads of the grant.
+    /// Adds the commands that queue the event. Does nothing and returns `None` if the event names no environment.
     pub(super) fn announce_direct(
         &self,
         view: &View,
@@ -87,7 +82,7 @@ impl Owners {
         given: &[TemporaryGrant],
         commands: &mut Vec<Command>,
     ) -> Result<Option<Announcement>, AppError> {
-        if event.access.is_empty() || meta::feature_level(&**view)? < ACCESS_EVENTS_SINCE {
+        if event.access.is_empty() {
             return Ok(None);
         }
         commands.extend(self.settings.announce(view, project, &event, &*self.entropy)?);

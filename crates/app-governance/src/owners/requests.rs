@@ -13,12 +13,14 @@ mod plan;
 use std::sync::Arc;
 
 use hyperion_vault_app::access::identity::Moment;
+use hyperion_vault_app::access::logins::CurrentGroups;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_core::access_request::{AccessRequest, Approval, RequestRule, RequestState, Step};
 use hyperion_vault_core::identity::Identity;
 use hyperion_vault_core::policy::{Denied, Principal};
 use hyperion_vault_core::project::{Environment, Project};
+use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::table::timeline;
 use hyperion_vault_core::time::Seconds;
 
@@ -29,12 +31,14 @@ pub use list::{ListedRequest, ListedStep};
 
 use super::Owners;
 use crate::projects::participants::{Participant, Participants};
+use crate::projects::profile::may_be_one_person;
 
 const NO_SUCH_REQUEST: AppError =
     AppError::NotFound("no such request; `hyperion-vault access requests` lists them");
 const NOT_A_PERSON: AppError = AppError::Denied(Denied::Because(
     "permission denied: only a person can do this, with the token of their own login; run `hyperion-vault login`",
 ));
+const ALREADY_APPROVED: &str = "you have already approved; it needs another approver";
 const GROUP_DELETED: &str = "the group of approvers was deleted; an owner must name another";
 
 /// One view of the state and the caller's identity, from which a step is planned or a list is built.
@@ -78,8 +82,10 @@ impl<'a> RequestContext<'a> {
         owners: &'a Owners,
         view: &'a View,
         principal: &'a Principal,
+        current: Option<&'a CurrentGroups>,
     ) -> Result<RequestContext<'a>, AppError> {
-        let people = Participants::new(&owners.projects, view)?;
+        let mut people = Participants::new(&owners.projects, view)?;
+        people.current = current;
         Ok(RequestContext {
             owners,
             view,
@@ -135,15 +141,15 @@ impl<'a> RequestContext<'a> {
 
     /// Returns the approvals that still count, each with its approver.
     ///
-    /// An approval counts while its giver is still an approver, and is neither the requester nor the giver of an
-    /// earlier approval. That can change, because an admin may link two logins to one person.
+    /// An approval counts while its giver is still an approver, and could be neither the requester nor the giver of an
+    /// earlier approval. That can change, because an admin may link two logins, or say that they differ.
     fn valid_approvals<'b>(&self, case: Case<'b>) -> Result<Vec<(&'b Approval, Participant)>, AppError> {
         let mut valid = Vec::<(&Approval, Participant)>::new();
         for approval in &case.request.approvals {
             let Some(approver) = self.people.get(approval.entity)? else { continue };
-            let is_new =
-                approver.id() != case.requester.id && valid.iter().all(|(_, it)| it.id() != approver.id());
-            if is_new
+            let is_same = |other: &Identity| may_be_one_person(other, &approver.resolved.entity);
+            if !is_same(case.requester)
+                && !valid.iter().any(|(_, earlier)| is_same(&earlier.resolved.entity))
                 && approver.is_approver(case.project, case.rule())
                 && !self.people.is_replaced_since(&approver, approval.step.at)?
             {
@@ -154,16 +160,40 @@ impl<'a> RequestContext<'a> {
     }
 
     /// Says why the caller may not approve, deny or acknowledge this request, or returns `None` if they may.
-    fn why_caller_cannot_decide(&self, case: Case<'_>) -> Result<Option<&'static str>, AppError> {
-        Ok(if self.lacks_approvers(case.rule())? {
-            Some(GROUP_DELETED)
-        } else if self.caller.is_none() {
-            Some("only a person can decide a request, with the token of their own login")
-        } else if self.is_own(case) {
-            Some("nobody decides their own request; ask another approver")
-        } else {
-            (!self.is_approver(case)).then_some("you are not an approver for this environment")
+    fn why_caller_cannot_decide(&self, case: Case<'_>) -> Result<Option<AppError>, AppError> {
+        let cause = match &self.caller {
+            _ if self.lacks_approvers(case.rule())? => GROUP_DELETED,
+            None => "only a person can decide a request, with the token of their own login",
+            Some(_) if self.is_own(case) => "nobody decides their own request; ask another approver",
+            Some(_) if !self.is_approver(case) => "you are not an approver for this environment",
+            Some(caller) => return Ok(self.resemblance(caller, case.requester).map(AppError::Conflict)),
+        };
+        Ok(Some(AppError::denied(cause)))
+    }
+
+    /// Says so if the caller could be the same person as another entity.
+    fn resemblance(&self, caller: &Participant, other: &Identity) -> Option<String> {
+        (other.id != caller.id() && may_be_one_person(other, &caller.resolved.entity)).then(|| {
+            let name = self.people.name_of(other);
+            let command = ShellCommand::new("user link").arg(&caller.name).arg(&name).literal("--different");
+            format!(
+                "{name} could be your own second login; another approver must decide, or an admin can run \
+                 `{command}` if that is someone else"
+            )
         })
+    }
+
+    /// Says why a caller who may decide a pending request cannot approve it. `valid` has the approvals that still count.
+    /// This does not check who set whose password, because that needs the access record. An approval checks it.
+    fn why_caller_cannot_approve(
+        &self,
+        case: Case<'_>,
+        valid: &[(&Approval, Participant)],
+    ) -> Result<Option<String>, AppError> {
+        let caller = self.person()?;
+        let mut earlier = valid.iter().filter(|_| case.rule().needs_two);
+        let resemblance = earlier.find_map(|(_, other)| self.resemblance(caller, &other.resolved.entity));
+        Ok(self.why_requester_is_ineligible(case)?.or(resemblance))
     }
 
     /// Says why the requester can no longer get the access, or returns `None` if they still can.

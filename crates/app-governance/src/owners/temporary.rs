@@ -4,17 +4,14 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::access::identity::{IdentityReader, Moment};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
-use hyperion_vault_app::state::replica::request;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::access_event::AccessEventKind;
 use hyperion_vault_core::access_request::Step;
-use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::full_path::FullPath;
-use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind, TEMPORARY_SINCE, TemporaryGrant};
+use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind, TemporaryGrant};
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::project::{AccessLevel, Environment, Project};
@@ -24,11 +21,11 @@ use hyperion_vault_core::state::table::timeline;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
 use super::announcement::Announcement;
+use super::held::HeldAccess;
 use super::members::{assignee, check_recipient, level_of, notify_if_login_needed};
 use super::requests::close_covered;
 use super::{Grantee, Owners, audited_levels, caller_name, direct_event, parse_level};
 use crate::projects::{DURATION_DAYS_MAX, NO_SUCH_ENVIRONMENT};
-use crate::review::routes::Source;
 use crate::review::{Directory, Subject, SubjectKind};
 
 const REASON_BYTES_MAX: usize = 256;
@@ -113,14 +110,6 @@ impl TemporaryChange<'_> {
                 ))
             })
     }
-
-    /// Returns the reason to record when a grant is ended. Earlier releases ignored that reason, so an invalid one is
-    /// cut to a single short line instead of being refused.
-    fn reason_for_end(&self) -> String {
-        let line = self.reason.replace(char::is_control, " ");
-        let masked = mask_credentials(line.trim());
-        masked.get(..masked.floor_char_boundary(REASON_BYTES_MAX)).unwrap_or_default().to_owned()
-    }
 }
 
 pub(super) fn parse_reason(text: &str) -> Result<String, AppError> {
@@ -167,7 +156,7 @@ impl Owners {
         {
             let grants = holder.record().map(Identity::temporary_grants).unwrap_or_default();
             for grant in grants.iter().filter(|grant| grant.project == project.id) {
-                let is_active = reader.is_in_force(grant, moment)?;
+                let is_active = reader.is_in_force(grant, moment)? && !holder.is_disabled();
                 found
                     .entry(grant.id)
                     .or_insert_with(|| ListedGrant::new(&project, holder, grant.clone(), is_active));
@@ -188,10 +177,6 @@ impl Owners {
     ) -> Result<Vec<ListedGrant>, AppError> {
         audit.set_supplied(audited_levels(permit, change.access)?);
         audit.detail("temporary");
-        self.replica.require_level(TEMPORARY_SINCE).await.map_err(|error| match error {
-            AppError::Conflict(message) => AppError::Rejected(ErrorCode::UpgradeRequired, message),
-            other => other,
-        })?;
         let subject = Box::pin(self.find_holder(permit, grantee)).await?;
         audit.set_name(&format!("{}:{}", subject.kind.as_str(), subject.name));
         let plan = |view: &View| {
@@ -202,7 +187,8 @@ impl Owners {
                 check_recipient(&project, grantee, &subject, self.login_row(view, &subject)?.as_ref())?;
             }
             let mut ended = Vec::new();
-            let step = Step { by: caller_name(permit), at: assignments.now, reason: change.reason_for_end() };
+            let step =
+                Step { by: caller_name(permit), at: assignments.now, reason: parse_reason(change.reason)? };
             let command = assignments.revise(&assignee(&subject), |record| {
                 ended = end_grants(record, &project, change.access, assignments.now)?;
                 let added = given.iter().try_for_each(|grant| record.add_temporary_grant(grant.clone()));
@@ -219,7 +205,7 @@ impl Owners {
             let mut commands = Vec::from_iter(command);
             let announced =
                 self.announce_temporary(view, permit, &subject, &listed, change, &mut commands)?;
-            Ok((commands, (listed, project, announced)))
+            Ok((commands, (listed, project.id, announced)))
         };
         let changed = self.replica.change_described(
             plan,
@@ -229,15 +215,12 @@ impl Owners {
         let (listed, project, _) = changed.await?;
         if listed.iter().any(|listed| listed.is_active) {
             notify_if_login_needed(&subject);
-            if let Err(error) =
-                Box::pin(self.notify_if_access_lasts_longer(permit, project, &subject, &listed)).await
-            {
-                request::notify(format!(
-                    "cannot check whether {} has this access for longer: {error}",
-                    subject.label()
-                ));
-            }
         }
+        let grants = listed.iter().map(|listed| listed.grant.clone()).collect();
+        let held = HeldAccess { subject: format!("{} has", subject.full_name()), project, grants };
+        let holder = Box::pin(self.find_holder(permit, grantee)).await;
+        Box::pin(self.notify_held(held, move |review| review.with_linked(&Directory::default(), holder?)))
+            .await;
         Ok(listed)
     }
 
@@ -258,63 +241,12 @@ impl Owners {
             let Some(project) = own.first().map(|it| it.grant.project) else { continue };
             let access = own.iter().map(|it| (it.environment.clone(), it.level.to_owned())).collect();
             let mut event = direct_event(permit, kind, holder.label(), access, self.replica.now(view)?);
-            event.reason = change.reason_for_end();
+            event.reason = parse_reason(change.reason)?;
             event.duration = change.duration.filter(|_| is_given);
             let given = Vec::from_iter(own.iter().filter(|_| is_given).map(|it| it.grant.clone()));
             last = self.announce_direct(view, project, event, &given, commands)?;
         }
         Ok(last)
-    }
-
-    /// Adds a notice for each new grant whose holder will still have the access after it ends, through lasting access
-    /// or a longer grant.
-    async fn notify_if_access_lasts_longer(
-        &self,
-        permit: &ProjectPermit,
-        project: Project,
-        holder: &Subject,
-        listed: &[ListedGrant],
-    ) -> Result<(), AppError> {
-        let mut questions = Vec::new();
-        for new in listed.iter().filter(|listed| listed.is_active) {
-            let environment = project.environment(&new.environment).ok_or(NO_SUCH_ENVIRONMENT)?;
-            let below = new.grant.can_write.then_some(AccessLevel::Read);
-            let mut access =
-                self.review.loss_in_project(&project, &permit.caller().mount, &[(environment, below)])?;
-            access.narrow_to_first_part();
-            questions.push((
-                access,
-                new.grant.clone(),
-                format!("{} access to {}", new.level, new.environment),
-            ));
-        }
-        let name = holder.full_name().to_owned();
-        let holder = holder.clone();
-        let search = self.review.blocking(move |review| {
-            let logins = review.with_linked(&Directory::default(), holder)?;
-            let mut notices = Vec::new();
-            for (access, new, what) in questions {
-                let mut ends = Vec::new();
-                review.each_kept_grant(&logins, &access, &mut |route| {
-                    // A grant replaces the holder's earlier one of the same role.
-                    if !matches!(route.source, Source::Temporary(old) if old.role == new.role) {
-                        ends.push(route.ends_at());
-                    }
-                })?;
-                if ends.contains(&None) {
-                    notices.push(format!("{name} also has lasting {what}, which stays when this grant ends"));
-                } else if let Some(last) = ends.into_iter().flatten().max().filter(|last| *last > new.ends_at)
-                {
-                    notices.push(format!(
-                        "{name} still has {what} until {}, through another grant",
-                        rfc3339(last)
-                    ));
-                }
-            }
-            Ok(notices)
-        });
-        search.await?.into_iter().for_each(request::notify);
-        Ok(())
     }
 
     /// Finds the grantee. This includes someone whose user was deleted while they had a grant of this project, so that

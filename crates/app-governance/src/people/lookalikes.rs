@@ -10,12 +10,13 @@ use hyperion_vault_app::access::logins::{Doubt, MountedAuthMethod};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::replica::request;
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::identity::{AccountId, Alias, Identity, IdentityId, IdentityKind, PEOPLE_SINCE};
+use hyperion_vault_core::auth::AuthMethod;
+use hyperion_vault_core::identity::{IdentityId, IdentityKind};
 use hyperion_vault_core::policy::{Principal, fold_case};
 use hyperion_vault_core::shell::ShellCommand;
-use hyperion_vault_core::state::table::meta;
 
 use super::People;
+use crate::projects::profile::{Profile, are_comparable, stem, usernames};
 use crate::review::{AccessReview, Directory, Scope, Subject, SubjectKind};
 
 /// The most names of one person that each directory is asked about.
@@ -39,12 +40,11 @@ impl People {
         let path_of = |subject: &Subject| subject.method.as_ref().map(|(path, _)| path.clone());
         let mut found = Lookalikes::default();
         found.doubts.extend(listed.is_partial.then(|| "there are too many entities to compare".to_owned()));
-        let records_offboarding = meta::feature_level(&*self.replica.view())? >= PEOPLE_SINCE;
-        for other in people(&listed).filter(|other| records_offboarding || !other.is_disabled()) {
-            // Two logins at one auth method are different people, unless one has a `~` suffix. The vault adds that to a
-            // name that was unverified or has passed to another account.
+        // The vault renames a user only after an admin has given their name to a new person.
+        let is_user = person.method.as_ref().is_some_and(|(_, method)| *method == AuthMethod::UserPass);
+        for other in people(&listed).filter(|other| !is_user || path_of(other) != path_of(person)) {
             let is_comparable =
-                path_of(other) != path_of(person) || [other, person].iter().any(|one| one.name.contains('~'));
+                are_comparable(path_of(other) == path_of(person), [&other.name, &person.name]);
             if is_comparable && other.name != person.name && own.resembles(&Profile::of(other)) {
                 found.names.insert(other.name.clone());
             }
@@ -204,7 +204,6 @@ impl People {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let admin = caller.authorize_admin()?;
-        self.replica.require_level(PEOPLE_SINCE).await?;
         let (one, other) = self.entity_ids(caller, people, audit).await?;
         audit.detail("different people");
         if one == other {
@@ -243,34 +242,11 @@ impl People {
     }
 }
 
-/// The names and account IDs by which two people are compared.
-struct Profile<'a> {
-    entity: Option<&'a Identity>,
-    names: Vec<&'a str>,
-    stems: BTreeSet<String>,
-    accounts: BTreeSet<&'a AccountId>,
-}
-
 impl<'a> Profile<'a> {
     fn of(person: &'a Subject) -> Profile<'a> {
         let current = person.account.as_ref().map(|account| &account.entity);
         let stored = person.entity().map(|resolved| &resolved.entity).filter(|own| Some(own.id) == person.id);
         Profile::new(person.short_name(), current.or(stored))
-    }
-
-    fn new(name: &'a str, entity: Option<&'a Identity>) -> Profile<'a> {
-        let aliases = entity.map(|entity| entity.aliases.as_slice()).unwrap_or_default();
-        let mut names = vec![name];
-        // The alias of an AppRole is its role ID, which must not be sent to a directory.
-        for alias in
-            aliases.iter().filter(|alias| !alias.mount_accessor.as_str().starts_with("auth_approle_"))
-        {
-            let known = alias.account.iter().flat_map(|account| account.claimed_names());
-            names.extend(known.chain([alias.name.as_str()]));
-        }
-        names.extend(entity.and_then(|entity| entity.metadata.get("email")));
-        let stems = names.iter().map(|name| stem(name)).filter(|stem| !stem.is_empty()).collect();
-        Profile { entity, names, stems, accounts: aliases.iter().filter_map(Alias::account_id).collect() }
     }
 
     fn logs_in_at(&self, mounted: &MountedAuthMethod) -> bool {
@@ -286,45 +262,8 @@ impl<'a> Profile<'a> {
             _ => Vec::new(),
         }
     }
-
-    /// Whether `other` is similar and still needs a decision: it is not linked, marked as different or offboarded.
-    fn resembles(&self, other: &Profile<'_>) -> bool {
-        let is_decided = self.entity.zip(other.entity).is_some_and(|(one, other)| {
-            one.id == other.id || is_retired(other, one) || is_distinct(one, other) || is_distinct(other, one)
-        });
-        self.is_similar(other)
-            && !is_decided
-            && other.entity.is_none_or(|entity| entity.is_offboarded.is_none())
-    }
-
-    fn is_similar(&self, other: &Profile<'_>) -> bool {
-        !self.stems.is_disjoint(&other.stems) || !self.accounts.is_disjoint(&other.accounts)
-    }
 }
 
 fn people(listed: &Directory) -> impl Iterator<Item = &Subject> {
     listed.subjects.iter().filter(|subject| subject.kind == SubjectKind::Person)
-}
-
-/// Whether an entity was created to refuse earlier logins of `owner`, and has not changed since.
-fn is_retired(entity: &Identity, owner: &Identity) -> bool {
-    let is_copy = |alias: &Alias| alias.merged_from.contains(&owner.id);
-    entity.is_disabled && entity.revision == 1 && entity.aliases.iter().all(is_copy)
-}
-
-fn is_distinct(one: &Identity, other: &Identity) -> bool {
-    one.distinct_from.iter().flatten().any(|id| *id == other.id || other.merged.contains(id))
-}
-
-/// Returns two forms of a name in lower case: without the vault's `~` suffix, and also without a domain or `+` tag.
-fn usernames(name: &str) -> [String; 2] {
-    let name = name.split('~').next().unwrap_or(name);
-    [name, name.split(['@', '+']).next().unwrap_or(name)].map(fold_case)
-}
-
-/// `Ada.King@example.com`, `ada_king` and `Ada King` have the same stem.
-fn stem(name: &str) -> String {
-    let [_, mut local] = usernames(name);
-    local.retain(char::is_alphanumeric);
-    local
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use hyperion_vault_app::access::identity::{IdentityReader, Login, ResolveError, RightsReader};
+use hyperion_vault_app::access::logins::CurrentGroups;
 use hyperion_vault_app::access::ownership::is_owner;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
@@ -79,23 +80,31 @@ pub(crate) struct Participants<'a> {
     view: &'a View,
     pub reader: IdentityReader<'a>,
     rights: RightsReader<'a>,
+    /// What directories have just said, which takes precedence over the stored groups.
+    pub current: Option<&'a CurrentGroups>,
 }
 
 impl<'a> Participants<'a> {
     pub(crate) fn new(projects: &'a Projects, view: &'a View) -> Result<Participants<'a>, AppError> {
         let reader = IdentityReader::new(view, &projects.grants);
-        Ok(Participants { projects, view, reader, rights: RightsReader::new(reader)? })
+        Ok(Participants { projects, view, reader, rights: RightsReader::new(reader)?, current: None })
     }
 
     /// Returns the person with this entity, or with the entity that it was merged into. Returns `None` for a machine,
     /// and for anyone who is disabled or deleted.
     pub(crate) fn get(&self, id: IdentityId) -> Result<Option<Participant>, AppError> {
-        let resolved = match self.reader.resolve(id) {
+        let mut resolved = match self.reader.resolve(id) {
             Ok(resolved) if !resolved.entity.is_disabled => resolved,
             Err(ResolveError::Failed(error)) => return Err(error),
             Ok(_) | Err(ResolveError::Missing | ResolveError::Unusable(_)) => return Ok(None),
         };
-        let mut logins = self.rights.logins(&resolved.entity)?;
+        let now = self.projects.replica.now(self.view)?;
+        let revised = self.current.map_or(Ok(None), |it| it.revise(self.reader, &resolved.entity, now))?;
+        if let Some(revised) = &revised {
+            resolved.groups = self.rights.resolved(revised.clone())?.map(|it| it.groups).unwrap_or_default();
+        }
+        let entity = revised.as_ref().unwrap_or(&resolved.entity);
+        let mut logins = self.rights.logins(entity)?;
         logins.retain(|login| login.is_personal() || login.is_directory());
         if logins.is_empty() {
             return Ok(None);
@@ -106,7 +115,7 @@ impl<'a> Participants<'a> {
             name: self.name_of(&resolved.entity),
             roles: resolved.roles().into_iter().chain(of_logins).cloned().collect(),
             has_password_login: logins.iter().any(|login| login.mount.method == AuthMethod::UserPass),
-            is_admin: self.rights.is_admin(&resolved.entity)?,
+            is_admin: self.rights.is_admin(entity)?,
             methods: logins.iter().flat_map(paths).collect(),
             resolved,
         }))
@@ -141,23 +150,14 @@ impl<'a> Participants<'a> {
         Ok(false)
     }
 
-    /// Whether an unverified entity is in the rule's group of approvers or, if the rule names none, owns the project. This
-    /// reads each group only once, so it is a cheap filter before [`Participants::get`].
-    pub(crate) fn is_likely_approver(
+    /// Whether the person's request would be granted at once, which it is only if someone would be told.
+    pub(crate) fn gets_access_at_once(
         &self,
-        entity: &Identity,
-        project: Option<&Project>,
+        person: &Participant,
+        project: &Project,
         rule: &RequestRule,
-    ) -> bool {
-        // If the groups cannot be determined, the entity passes, so that `get` deals with the cause.
-        let Ok(Some(resolved)) = self.rights.resolved(entity.clone()) else { return true };
-        match (rule.approvers, project) {
-            (Some(group), _) => resolved.groups.iter().any(|own| own.id == group),
-            (None, Some(project)) => {
-                resolved.groups.iter().chain([entity]).any(|record| is_owner(project, record))
-            }
-            (None, None) => false,
-        }
+    ) -> Result<bool, AppError> {
+        Ok(person.is_on_call(rule) && self.projects.can_announce_emergency(self.view, project)?)
     }
 
     pub(crate) fn name_of(&self, identity: &Identity) -> String {

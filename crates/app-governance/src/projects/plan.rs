@@ -101,6 +101,9 @@ impl<'a, 'c> Planner<'a, 'c> {
         };
         let after = update_previews(self.view, before.as_ref(), after)?;
         let after = self.update_layers(before.as_ref(), after, change)?;
+        if let Some(after) = &after {
+            self.check_requests(before.as_ref(), after)?;
+        }
         self.plan.missing =
             before.as_ref().map_or(Ok(Vec::new()), |before| self.missing_environments(before))?;
         if self.plan.secrets.len() > SECRETS_MAX {

@@ -3,15 +3,21 @@
 
 use std::sync::Arc;
 
-use hyperion_vault_api::time::format_secs;
+use hyperion_vault_api::time::rfc3339;
+use hyperion_vault_app::access::identity::Assignments;
 use hyperion_vault_app::access::logins::INVITED;
 use hyperion_vault_app::cluster_settings::ClusterSettings;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::ports::View;
+use hyperion_vault_app::state::scan::scan_identities;
 use hyperion_vault_core::access_request::RequestRule;
-use hyperion_vault_core::identity::IdentityId;
+use hyperion_vault_core::duration::format_secs;
+use hyperion_vault_core::identity::{IdentityId, IdentityKind};
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::policy::{Principal, ProjectPermit};
-use hyperion_vault_core::project::{Environment, Project};
+use hyperion_vault_core::project::{Environment, EnvironmentId, Project};
+use hyperion_vault_core::state::sealed::AsStored;
+use hyperion_vault_core::state::table::timeline;
 use hyperion_vault_core::time::Seconds;
 
 use super::participants::{Participant, Participants};
@@ -109,6 +115,11 @@ impl Projects {
         Ok(listed)
     }
 
+    pub(super) fn can_announce_emergency(&self, view: &View, project: &Project) -> Result<bool, AppError> {
+        ClusterSettings::new(Arc::clone(&self.replica), Arc::clone(&self.grants))
+            .can_announce_emergency(view, project.id)
+    }
+
     pub(super) async fn find_groups(
         &self,
         permit: &ProjectPermit,
@@ -147,7 +158,24 @@ fn list_rule(
         duration_max: rule.duration_max,
         approvals: rule.approvals(),
         can_request: caller.is_some_and(|caller| caller.may_ask(project, rule)),
-        is_on_call: caller.is_some_and(|caller| caller.is_on_call(rule)),
+        is_on_call: caller.map_or(Ok(false), |caller| people.gets_access_at_once(caller, project, rule))?,
+    })
+}
+
+/// Returns each environment and layer whose rules conflict, as their IDs and rules, with the reason to refuse them.
+fn conflicts(all: &[Project]) -> impl Iterator<Item = ([(EnvironmentId, &RequestRule); 2], String)> {
+    let environments =
+        all.iter().flat_map(|project| project.environments.iter().map(move |it| (project, it)));
+    environments.filter(|(_, own)| own.request_rule().is_on).flat_map(move |(project, own)| {
+        project.layers_in_force(own, all).into_iter().filter_map(move |(source, layer)| {
+            let setting = own.request_rule().conflict_with_layer(layer.request_rule())?;
+            let message = format!(
+                "a request for {}/{} would also open its layer {}/{}, with {setting} than the layer's own rule has; \
+                 make the rules match, turn requests off for one of them, or do without the layer",
+                project.folder, own.name, source.folder, layer.name
+            );
+            Some(([(project.id_of(own), own.request_rule()), (source.id_of(layer), layer.request_rule())], message))
+        })
     })
 }
 
@@ -193,19 +221,86 @@ impl Planner<'_, '_> {
         for (setting, value) in changed_settings(&old, &new, change) {
             self.add_step("change", format_args!("{setting} for {path} to {value}"));
         }
-        let has_new_on_call =
-            new.is_on && new.on_call.is_some() && (new.on_call != old.on_call || !old.is_on);
         if new != old {
             environment.requests = Some(new);
         }
-        let Projects { replica, grants, .. } = self.projects;
-        let settings = ClusterSettings::new(Arc::clone(replica), Arc::clone(grants));
-        if has_new_on_call && !settings.can_announce_emergency(self.view, project.id)? {
-            self.warn(format!(
-                "no destination would be told of an emergency in {path}; choose one with `project notify`"
-            ));
-        }
         Ok(project)
+    }
+
+    /// Refuses any change after which a request could give access that nobody agreed to, or that nobody hears of. What
+    /// the change leaves as it was does not count, so that it stands in the way of nothing else.
+    pub(super) fn check_requests(&self, before: Option<&Project>, after: &Project) -> Result<(), AppError> {
+        if !after.has_request_rules() {
+            return Ok(());
+        }
+        let all_before = self.projects.all(self.view)?;
+        let is_other = |other: &&Project| other.id != after.id && other.has_request_rules();
+        let with_rules = Vec::from_iter(all_before.iter().filter(is_other).chain([after]).cloned());
+        let known = Vec::from_iter(conflicts(&all_before).map(|(rules, _)| rules));
+        if let Some((_, message)) = conflicts(&with_rules).find(|(rules, _)| !known.contains(rules)) {
+            return Err(AppError::Conflict(message));
+        }
+        for environment in &after.environments {
+            let old = before.and_then(|it| Some((it, it.environment_with(after.id_of(environment))?)));
+            let rule = environment.request_rule();
+            let old_rule = old.map_or(&RequestRule::OFF, |(_, old)| old.request_rule());
+            let is_new = !old_rule.is_on || old_rule.on_call != rule.on_call;
+            if rule.allows_emergencies()
+                && is_new
+                && !self.projects.can_announce_emergency(self.view, after)?
+            {
+                return Err(AppError::Conflict(format!(
+                    "nobody would be told when someone on call takes access to {}/{}; first choose a destination \
+                     with `project notify`, or have an admin add one with `notify add`",
+                    after.folder, environment.name
+                )));
+            }
+            let Some((before, old)) = old else { continue };
+            let old_layers = before.layer_ids(old, &all_before);
+            let mut added = after.layer_ids(environment, &all_before);
+            added.retain(|layer| !old_layers.contains(layer));
+            for layer in added.into_iter().filter(|_| old.requests.is_some()) {
+                self.check_running_grants(before.id_of(old), old.name.as_str(), layer)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses a new layer that a running grant would open, although its request did not cover it.
+    fn check_running_grants(
+        &self,
+        id: EnvironmentId,
+        name: &str,
+        layer: EnvironmentId,
+    ) -> Result<(), AppError> {
+        let Assignments { reader, now, .. } = self.assignments()?;
+        let rewinds = timeline::rewound(&**self.view)?.count;
+        for stored in scan_identities(&AsStored(&**self.view), IdentityKind::Entity) {
+            let stored = stored?.identity;
+            if stored.requests.is_none() {
+                continue;
+            }
+            // An altered record grants nothing.
+            let holder = match reader.get(IdentityKind::Entity, stored.id) {
+                Ok(Some(holder)) => holder.identity,
+                Ok(None) | Err(AppError::Internal { .. }) => continue,
+                Err(error) => return Err(error),
+            };
+            for request in
+                holder.access_requests().iter().filter(|it| it.environment == id && !it.covers(layer))
+            {
+                let Some(grant) = holder.grant_of(request).filter(|it| it.is_running(now, rewinds)) else {
+                    continue;
+                };
+                return Err(AppError::Conflict(format!(
+                    "{} has access to {name} until {} through a request that does not cover the new layer; wait, or \
+                     first end that access with `project grant --end`",
+                    request.asked.by,
+                    rfc3339(grant.ends_at)
+                )));
+            }
+        }
+        Ok(())
     }
 
     fn revised_rule(&mut self, old: &RequestRule, change: &RuleChange) -> Result<RequestRule, AppError> {

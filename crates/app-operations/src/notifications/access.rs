@@ -1,9 +1,10 @@
 //! Turns queued access events, such as requests, approvals and admin logins, into messages for a destination.
 
-use hyperion_vault_api::time::{format_secs, rfc3339};
+use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::access_event::{AccessEvent, AccessEventKind};
 use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind};
+use hyperion_vault_core::duration::format_secs;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use hyperion_vault_core::notification::{Message, Progress};
 use hyperion_vault_core::shell::ShellCommand;
@@ -56,10 +57,12 @@ fn message(event: &AccessEvent, vault_url: Option<&str>, composer: &Composer<'_>
     let command = next_command(event);
     let access =
         event.access.iter().map(|(environment, level)| json!({ "environment": environment, "level": level }));
+    let layers = event.layers.as_deref().unwrap_or_default();
     let data = json!({
         "at": rfc3339(event.at),
         "project": Some(&event.project).filter(|project| !project.is_empty()),
         "access": Vec::from_iter(access),
+        "layers": layers,
         "holder": event.holder,
         "actor": event.actor,
         "reason": event.reason,
@@ -69,6 +72,9 @@ fn message(event: &AccessEvent, vault_url: Option<&str>, composer: &Composer<'_>
         "command": command,
     });
     let mut paragraphs = vec![sentence];
+    if !layers.is_empty() {
+        paragraphs.push(format!("This includes reading the layers: {}", layers.join(", ")));
+    }
     paragraphs.extend((!event.reason.is_empty()).then(|| format!("Reason: {}", event.reason)));
     paragraphs.extend(command);
     // Without the vault's address there is only a path, which cannot be a link.

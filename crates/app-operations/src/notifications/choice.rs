@@ -60,6 +60,8 @@ impl Notifications {
             let Some(ClusterSetting::Destination(mut destination)) = old else { return Err(NOT_OFFERED) };
             let access = destination.subscription.access.as_mut().ok_or(NOT_OFFERED)?;
             self.select(&mut access.projects, projects, permit, is_chosen)?;
+            let new = Some(&destination.subscription);
+            self.settings().keep_emergencies_announced(&self.replica.view(), &name, new)?;
             Ok(ClusterSetting::Destination(destination))
         };
         self.settings().put(&Destination::namespace(), SettingKind::Destination, &name, make, audit).await

@@ -54,6 +54,7 @@ pub use hyperion_vault_auth::{AuthError, OAuthError, PresentedCertificates, Sign
 pub use invite::{INVITED, Invited, Invitee, InviteeSettings, Inviter, ParameterCheck};
 pub use issue::LOGIN_TTL_DEFAULT;
 pub use lifetime::{LoginLifetime, WORKING_DAY};
+pub use linked::CurrentGroups;
 pub use manage::{Entry, Mode, check_field_rule};
 pub use namesakes::{Account, Doubt, Namesakes};
 pub use own_password::VerifiedUser;

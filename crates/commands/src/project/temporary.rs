@@ -4,7 +4,7 @@ use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::temporary::{TemporaryAccess, TemporaryAccessRequest};
 use hyperion_vault_core::shell::ShellCommand;
 
-use crate::failure::{lacks_route, with_hint, with_upgrade_hint};
+use crate::failure::with_hint;
 use crate::http_status::{DENIED, UNAUTHENTICATED};
 use crate::output::{self, Format, or_dash, printable, report_error, table, whole_secs};
 
@@ -17,7 +17,14 @@ pub(super) async fn set(
     request: &TemporaryAccessRequest,
     format: &Format,
 ) -> anyhow::Result<()> {
-    let grants = client.set_temporary_access(project, request).await.map_err(with_upgrade_hint)?;
+    let grants = client.set_temporary_access(project, request).await.map_err(|error| {
+        if error.status() == Some(DENIED) && request.duration_secs.is_none() {
+            report_error(
+                "an approver ends the access of a request with `hyperion-vault access deny ID --reason TEXT`",
+            );
+        }
+        with_hint(error)
+    })?;
     output::print(format, &grants, |grants| match grants.is_empty() {
         true => printable(&format!("{} has no temporary access there", request.name)),
         false => Vec::from_iter(grants.iter().map(|grant| summary(project, grant))).join("\n"),
@@ -28,7 +35,9 @@ pub(super) async fn set(
 pub(crate) fn summary(project: &str, grant: &TemporaryAccess) -> String {
     let TemporaryAccess { name, level, environment, ends_at, active, .. } = grant;
     printable(&match active {
-        true => format!("{name} has {level} access to {project}/{environment} until {}", whole_secs(ends_at)),
+        true => {
+            format!("gave {name} {level} access to {project}/{environment} until {}", whole_secs(ends_at))
+        }
         false => format!("ended the temporary {level} access of {name} to {project}/{environment}"),
     })
 }
@@ -37,13 +46,12 @@ pub(super) async fn list(client: &Client, project: &str) -> anyhow::Result<Vec<T
     optional_section("temporary grants", client.temporary_access(project).await)
 }
 
-/// `project show` goes on without a list that an older server lacks, or for which the token has no use left.
+/// `project show` goes on without a list for which the token has no use left.
 pub(super) fn optional_section<T>(
     items: &str,
     listed: Result<Vec<T>, ClientError>,
 ) -> anyhow::Result<Vec<T>> {
     match listed {
-        Err(error) if lacks_route(&error) => Ok(Vec::new()),
         Err(error) if matches!(error.status(), Some(UNAUTHENTICATED | DENIED)) => {
             report_error(&printable(&format!("warning: {items} are not shown: {error}")));
             Ok(Vec::new())

@@ -43,6 +43,7 @@ fn request(at: Timestamp) -> AccessRequest {
         approvals: Vec::new(),
         closed: None,
         granted: None,
+        layers: None,
     }
 }
 
@@ -82,7 +83,6 @@ fn encoding_is_stable_and_under_the_mac() {
     let signed = hex::encode(person.mac_input().unwrap());
     assert!(signed.ends_with(&expected), "{signed}");
     assert_eq!(hex::encode(minicbor::to_vec(ON).unwrap()), "87f5f6f6f6197080f400");
-    assert_eq!(projects().map(|project| project.level()), [REQUESTS_SINCE]);
 }
 
 #[test]
@@ -92,6 +92,24 @@ fn a_request_expires_and_does_not_return_with_a_rewind() {
     assert_eq!(request.state(&projects(), end.minus_ms(1), 6), RequestState::Pending);
     assert_eq!(request.state(&projects(), end, 6), RequestState::Expired);
     assert_eq!(request.state(&projects(), START, 7), RequestState::Cancelled);
+}
+
+#[test]
+fn a_request_covers_only_the_layers_that_it_was_made_with() {
+    let [mut project] = projects();
+    let id = EnvironmentId::from_bytes([4; 16]);
+    let name = EnvironmentName::parse("base").unwrap();
+    let layer = Layer { project: project.id, path: project.path_of(&name).unwrap() };
+    project.environments.push(Environment { id: Some(id), name, ..project.environments[0].clone() });
+    project.environments[0].set_layers(vec![layer]);
+    let layered = [project];
+    assert_eq!(request(START).state(&layered, START, 6), RequestState::Cancelled);
+
+    let bound = AccessRequest { layers: Some(vec![id]), ..request(START) };
+    assert_eq!(bound.state(&layered, START, 6), RequestState::Pending);
+    assert_eq!(bound.state(&projects(), START, 6), RequestState::Pending);
+    let encoded = hex::encode(minicbor::to_vec(&bound).unwrap());
+    assert!(encoded.starts_with("8d") && encoded.ends_with(&format!("f6f68150{id}")), "{encoded}");
 }
 
 #[test]

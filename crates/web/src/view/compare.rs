@@ -431,6 +431,12 @@ impl Compare {
         !self.project.is_empty() && self.comparison.is_some()
     }
 
+    /// The first environment of a project's page that could not be loaded.
+    fn unopened_environment(&self) -> Option<&str> {
+        let failed = self.sides.iter().find(|side| side.error.is_some() && !self.project.is_empty());
+        failed.map(|side| side.value.as_str())
+    }
+
     fn shows_editor(&self) -> bool {
         self.comparison.is_some() || self.is_unsaved()
     }

@@ -1,29 +1,27 @@
 //! Creates an access request. If the requester is on call for the environment, the request is granted at once and
 //! marked as an emergency, which an approver acknowledges later.
 
-use std::collections::BTreeSet;
-
-use hyperion_vault_api::time::format_secs;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
-use hyperion_vault_app::state::replica::request::notify;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::access_event::AccessEventKind;
 use hyperion_vault_core::access_request::{AccessRequest, RequestId, RequestState, Step};
-use hyperion_vault_core::identity::{Identity, IdentityId};
+use hyperion_vault_core::duration::format_secs;
+use hyperion_vault_core::error_code::ErrorCode;
+use hyperion_vault_core::identity::Identity;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::project::{AccessLevel, Environment, Project};
+use hyperion_vault_core::state::SAFE_DEFAULTS_SINCE;
+use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::time::Seconds;
 
-use super::plan::{Plan, Planned, fill_audit_record};
-use super::{Case, GROUP_DELETED, ListedRequest, NO_SUCH_REQUEST, RequestContext};
+use super::plan::{Plan, fill_audit_record};
+use super::{GROUP_DELETED, ListedRequest, RequestContext};
 use crate::owners::temporary::parse_reason;
 use crate::owners::{Owners, parse_level};
 use crate::projects::project_argument;
 
 const DURATION_DEFAULT: Seconds = Seconds::new(3_600);
-/// With more entities than this, the vault does not check whether a request has enough approvers.
-const ENTITIES_MAX: usize = 5_000;
 
 pub struct NewRequest<'a> {
     pub environment: &'a str,
@@ -46,15 +44,12 @@ impl Owners {
         audit.set_name(project);
         // With a stale view, a repeated call could return a request as pending although it has been decided.
         self.replica.barrier().await?;
-        let plan = |view: &View| RequestContext::new(self, view, caller)?.ask(project, new);
+        let entity =
+            RequestContext::new(self, &self.replica.view(), caller, None)?.person()?.resolved.entity.clone();
+        let current = self.logins.current_groups(&[entity]).await?;
+        let plan = |view: &View| RequestContext::new(self, view, caller, Some(&current))?.ask(project, new);
         let planned = self.replica.change_described(plan, fill_audit_record, audit).await?;
-        if planned.event.as_ref().is_some_and(|event| event.kind == AccessEventKind::Requested) {
-            // The request is stored, so a failure here must not look like a refusal.
-            let notice = RequestContext::new(self, &self.replica.view(), caller)
-                .and_then(|it| it.too_few_approvers_notice(&planned));
-            notice.ok().flatten().into_iter().for_each(notify);
-        }
-        Ok(planned.finish())
+        Ok(Box::pin(self.finish(planned)).await)
     }
 }
 
@@ -67,7 +62,16 @@ impl RequestContext<'_> {
         let mut request = self.new_request(&project, environment, names, new)?;
         let mut entity = person.resolved.entity.clone();
         let mut notices = Vec::new();
-        let is_emergency = person.is_on_call(environment.request_rule());
+        let is_emergency = self.people.gets_access_at_once(person, &project, environment.request_rule())?;
+        if !is_emergency && person.is_on_call(environment.request_rule()) {
+            notices.push("no destination can be told of an emergency, so this needs approval".to_owned());
+        }
+        // Such a request would be pending again, beside the new one, if a layer were removed.
+        for old in entity.access_requests_mut().filter(|old| old.environment == request.environment) {
+            if let Some(cause) = old.cancellation(&self.projects, self.rewinds) {
+                old.cancel(self.moment.now, cause);
+            }
+        }
         let is_pending_here = |old: &AccessRequest| {
             old.environment == request.environment && self.state(old) == RequestState::Pending
         };
@@ -91,9 +95,13 @@ impl RequestContext<'_> {
             notices.push(format!("you already have lasting {} access to {}", new.level, environment.name));
         }
         let event = if is_emergency {
-            self.grant_at_once(&mut entity, &mut request, &mut notices)?
+            self.grant_at_once(&mut entity, &mut request)?
         } else if self.lacks_approvers(environment.request_rule())? {
             return Err(AppError::Conflict(GROUP_DELETED.to_owned()));
+        } else if request.cancellation(&self.projects, self.rewinds).is_some() {
+            let message = "an environment with layers takes requests once all nodes run this version; until then, an \
+                           owner can give the access directly";
+            return Err(AppError::Rejected(ErrorCode::UpgradeRequired, message.to_owned()));
         } else {
             Some(AccessEventKind::Requested)
         };
@@ -146,6 +154,8 @@ impl RequestContext<'_> {
         if reason.is_empty() {
             return Err(AppError::Invalid("give a reason, so that the approvers can decide".to_owned()));
         }
+        let can_store_layers = meta::feature_level(&**self.view)? >= SAFE_DEFAULTS_SINCE;
+        let layers = project.layer_ids(environment, &self.projects);
         let mut id = [0; 8];
         self.owners.entropy.fill(&mut id);
         Ok(AccessRequest {
@@ -161,67 +171,20 @@ impl RequestContext<'_> {
             approvals: Vec::new(),
             closed: None,
             granted: None,
+            layers: (can_store_layers && !layers.is_empty()).then_some(layers),
         })
     }
 
-    /// Grants the request as an emergency. It does so even if no destination can be notified, because the emergency is
-    /// audited and stays listed until it is acknowledged.
     fn grant_at_once(
         &self,
         entity: &mut Identity,
         request: &mut AccessRequest,
-        notices: &mut Vec<String>,
     ) -> Result<Option<AccessEventKind>, AppError> {
         let step =
             Step { by: String::new(), at: self.moment.now, reason: "the requester is on call".to_owned() };
         self.grant(entity, request, "the rule for emergencies", step)?;
         let Some(granted) = &mut request.granted else { return Ok(None) };
         granted.is_emergency = true;
-        if !self.owners.settings.can_announce_emergency(self.view, request.project)? {
-            notices.push("no destination can be told of this emergency; tell an approver".to_owned());
-        }
         Ok(Some(AccessEventKind::Emergency))
-    }
-
-    /// Returns a notice if too few people could approve the caller's new request.
-    fn too_few_approvers_notice(&self, planned: &Planned) -> Result<Option<String>, AppError> {
-        let person = self.person()?;
-        let entity = &person.resolved.entity;
-        let request = entity.access_requests().iter().find(|it| it.id.to_string() == planned.listed.id);
-        let case = self.case(entity, request.ok_or(NO_SUCH_REQUEST)?);
-        let needed = case.rule().approvals();
-        let Some(candidates) = self.possible_approvers(case)? else { return Ok(None) };
-        let mut found = 0;
-        for id in candidates.into_iter().filter(|id| *id != person.id()) {
-            found +=
-                u8::from(self.people.get(id)?.is_some_and(|it| it.is_approver(case.project, case.rule())));
-            if found == needed {
-                return Ok(None);
-            }
-        }
-        let problem = match found {
-            0 => "the vault knows nobody else who can approve this request",
-            _ => "this request needs 2 approvals, but the vault knows only 1 other approver",
-        };
-        Ok(Some(format!("{problem}; an owner or admin can give the access directly")))
-    }
-
-    /// Returns the entities that may be approvers, the likely ones first, or `None` if there are too many entities.
-    ///
-    /// The members of the approvers' group and the owners are found in cached records. Any other entity may be an admin,
-    /// which matters only if the rule names no group.
-    fn possible_approvers(&self, case: Case<'_>) -> Result<Option<Vec<IdentityId>>, AppError> {
-        let review = &self.owners.review;
-        let all = review.entities_where(self.view, |_| true)?;
-        if all.len() > ENTITIES_MAX {
-            return Ok(None);
-        }
-        let is_likely = |entity: &Identity| self.people.is_likely_approver(entity, case.project, case.rule());
-        let mut candidates = review.entities_where(self.view, is_likely)?;
-        if case.rule().approvers.is_none() {
-            let likely = BTreeSet::from_iter(candidates.iter().copied());
-            candidates.extend(all.into_iter().filter(|id| !likely.contains(id)));
-        }
-        Ok(Some(candidates))
     }
 }

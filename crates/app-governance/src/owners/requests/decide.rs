@@ -4,18 +4,19 @@
 //! approver or set their password, the requester could be logged in as the approver, so the approval is refused. The
 //! access record tells who set whose password.
 
-use hyperion_vault_api::time::{format_secs, rfc3339};
+use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::access_event::AccessEventKind;
 use hyperion_vault_core::access_request::{AccessRequest, Approval, Granted, RequestId, RequestState, Step};
+use hyperion_vault_core::duration::format_secs;
 use hyperion_vault_core::identity::{Identity, IdentityId, TemporaryGrant};
 use hyperion_vault_core::policy::{Denied, Principal};
 use hyperion_vault_core::time::Seconds;
 
 use super::plan::{Plan, Planned, fill_audit_record};
-use super::{Case, ListedRequest, NO_SUCH_REQUEST, RequestContext};
+use super::{ALREADY_APPROVED, Case, ListedRequest, NO_SUCH_REQUEST, RequestContext};
 use crate::owners::Owners;
 use crate::owners::temporary::{GrantTerms, parse_reason};
 use crate::projects::NO_SUCH_ENVIRONMENT;
@@ -42,6 +43,7 @@ const MADE_BY_APPROVER: AppError = AppError::Denied(Denied::Because(
 pub enum RequestAction {
     /// Approves the request, optionally for less time than was requested.
     Approve(Option<Seconds>),
+    /// Refuses a pending request, or ends the grant of a granted one.
     Deny,
     Withdraw,
     /// Marks an emergency as reviewed, so that it no longer waits for an approver.
@@ -50,7 +52,7 @@ pub enum RequestAction {
 
 impl Owners {
     /// Applies `action` to a request. The caller, the requester and earlier approvers are judged by the rights that
-    /// they have now.
+    /// they have now, for which their directories are asked.
     pub async fn decide(
         &self,
         caller: &Principal,
@@ -62,12 +64,14 @@ impl Owners {
         audit.set_name(id);
         let reason = parse_reason(reason)?;
         self.replica.barrier().await?;
+        let people =
+            RequestContext::new(self, &self.replica.view(), caller, None)?.people_involved(id, action)?;
+        let current = self.logins.current_groups(&people).await?;
         let mut controlled = ControlledUsers::default();
         for _ in 0..TRIES_MAX {
             let plan = |view: &View| {
-                let context = RequestContext::new(self, view, caller)?;
-                context.person()?;
-                let (requester, request) = context.find(id)?;
+                let context = RequestContext::new(self, view, caller, Some(&current))?;
+                let (requester, request) = context.find_any(id)?;
                 let case = context.case(&requester, &request);
                 context.authorize(case, action)?;
                 let unknown = context.people_to_look_up(case, action, &controlled)?;
@@ -81,7 +85,7 @@ impl Owners {
                 result.iter().for_each(|planned| fill_audit_record(planned, audit));
             };
             match self.replica.change_described(plan, fill, audit).await? {
-                Ok(planned) => return Ok(planned.finish()),
+                Ok(planned) => return Ok(Box::pin(self.finish(planned)).await),
                 Err(unknown) => controlled.extend(Box::pin(self.review.users_controlled_by(unknown)).await?),
             }
         }
@@ -90,15 +94,25 @@ impl Owners {
 }
 
 impl RequestContext<'_> {
+    /// Returns the people on whom a decision depends: the caller, the requester and the earlier approvers.
+    fn people_involved(&self, id: &str, action: RequestAction) -> Result<Vec<Identity>, AppError> {
+        let caller = self.person()?.resolved.entity.clone();
+        let (requester, request) = self.find(id)?;
+        let earlier = self.valid_approvals(self.case(&requester, &request))?;
+        let all = earlier.into_iter().map(|(_, it)| it.resolved.entity).chain([caller, requester.clone()]);
+        Ok(all.filter(|_| action != RequestAction::Withdraw).collect())
+    }
+
     fn authorize(&self, case: Case<'_>, action: RequestAction) -> Result<(), AppError> {
         let refusal = match action {
-            RequestAction::Withdraw => (!self.is_own(case))
-                .then_some("only the requester can withdraw a request; an approver can deny it"),
+            RequestAction::Withdraw => (!self.is_own(case)).then_some(AppError::denied(
+                "only the requester can withdraw a request; an approver can deny it",
+            )),
             RequestAction::Approve(_) | RequestAction::Deny | RequestAction::Acknowledge => {
                 self.why_caller_cannot_decide(case)?
             }
         };
-        refusal.map_or(Ok(()), |cause| Err(AppError::denied(cause)))
+        refusal.map_or(Ok(()), Err)
     }
 
     /// Returns the people for whom the decision needs to know which users they can log in as, and who are not in
@@ -110,15 +124,12 @@ impl RequestContext<'_> {
         action: RequestAction,
         controlled: &ControlledUsers,
     ) -> Result<Vec<IdentityId>, AppError> {
+        if matches!(action, RequestAction::Deny | RequestAction::Withdraw) {
+            return Ok(Vec::new());
+        }
         let caller = self.person()?;
-        let approvers = match action {
-            RequestAction::Deny | RequestAction::Withdraw => return Ok(Vec::new()),
-            RequestAction::Acknowledge => Vec::new(),
-            RequestAction::Approve(_) => {
-                Vec::from_iter(self.valid_approvals(case)?.into_iter().map(|(_, it)| it))
-            }
-        };
-        let all = || approvers.iter().chain([caller]);
+        let earlier = self.valid_approvals(case)?;
+        let all = || earlier.iter().map(|(_, approver)| approver).chain([caller]);
         let requester = self.people.get(case.requester.id)?;
         if requester.is_some_and(|it| !it.has_password_login)
             && all().all(|approver| !approver.has_password_login)
@@ -140,19 +151,24 @@ impl RequestContext<'_> {
         let mut entity = case.requester.clone();
         let mut request = case.request.clone();
         let mut notices = Vec::new();
-        if action != RequestAction::Acknowledge {
+        let ends_grant = action == RequestAction::Deny && self.is_active(case)?;
+        if action != RequestAction::Acknowledge && !ends_grant {
             self.check_pending(case)?;
         }
         let event = match action {
             RequestAction::Approve(duration) => {
                 self.approve(case, &mut request, (duration, &step), controlled)?;
                 if request == *case.request && !self.is_complete(self.case(&entity, &request))? {
-                    return self.unchanged(case, "you have already approved; it needs another approver");
+                    return self.unchanged(case, ALREADY_APPROVED);
                 }
                 self.complete(&mut entity, &mut request, &step, &mut notices)?
             }
             RequestAction::Deny if reason.is_empty() => {
                 return Err(AppError::Invalid("give a reason, which the requester will see".to_owned()));
+            }
+            RequestAction::Deny if ends_grant => {
+                entity.end_grants(&step, |grant| Some(grant) == case.requester.grant_of(case.request));
+                return self.plan(entity, request.id, Some(AccessEventKind::Ended), step, notices);
             }
             RequestAction::Deny => {
                 request.closed = Some((RequestState::Denied, step.clone()));
@@ -201,8 +217,8 @@ impl RequestContext<'_> {
         Err(AppError::Conflict(match listed.state {
             RequestState::Pending => return Ok(()),
             RequestState::Granted if listed.is_active => format!(
-                "this request was already granted{by}; to end the access, the requester runs `access end`, or an owner \
-                 `project grant` with `--end`"
+                "this request was already granted{by}; to end the access, the requester runs `access end`, or an approver \
+                 `access deny`"
             ),
             RequestState::Granted => {
                 format!("this request was already granted{by}, and the access has ended")
@@ -227,7 +243,8 @@ impl RequestContext<'_> {
         controlled: &ControlledUsers,
     ) -> Result<(), AppError> {
         let caller = self.person()?;
-        if let Some(cause) = self.why_requester_is_ineligible(case)? {
+        let valid = self.valid_approvals(case)?;
+        if let Some(cause) = self.why_caller_cannot_approve(case, &valid)? {
             return Err(AppError::Conflict(cause));
         }
         if duration.is_some_and(|it| it == Seconds::ZERO || it > request.duration) {
@@ -239,7 +256,7 @@ impl RequestContext<'_> {
         self_approval_error(case, caller, controlled)?.map_or(Ok(()), Err)?;
         let duration = duration.map_or(case.duration(), |it| it.min(case.duration()));
         let mut others = Vec::new();
-        for (approval, other) in self.valid_approvals(case)? {
+        for (approval, other) in valid {
             if self_approval_error(case, &other, controlled)?.is_none() {
                 others.push((approval, other));
             }
@@ -319,6 +336,11 @@ impl RequestContext<'_> {
 
     /// Returns a request that the caller may see, with the entity that made it.
     pub(super) fn find(&self, id: &str) -> Result<(Identity, AccessRequest), AppError> {
+        let found = self.find_any(id)?;
+        self.may_see(self.case(&found.0, &found.1)).then_some(found).ok_or(NO_SUCH_REQUEST)
+    }
+
+    fn find_any(&self, id: &str) -> Result<(Identity, AccessRequest), AppError> {
         let id = RequestId::parse(id).ok_or(NO_SUCH_REQUEST)?;
         let within = |entity: &Identity| entity.access_requests().iter().find(|it| it.id == id).cloned();
         // Look in the caller's own entity first, so that requesters who poll for a decision cause no scan of all
@@ -329,10 +351,7 @@ impl RequestContext<'_> {
             Some(own) => Some(own.clone()),
             None => self.requesters(|entity| within(entity).is_some())?.pop(),
         };
-        let found = requester.and_then(|requester| within(&requester).map(|request| (requester, request)));
-        found
-            .filter(|(requester, request)| self.may_see(self.case(requester, request)))
-            .ok_or(NO_SUCH_REQUEST)
+        requester.and_then(|it| within(&it).map(|request| (it, request))).ok_or(NO_SUCH_REQUEST)
     }
 }
 

@@ -4,22 +4,21 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
-use hyperion_vault_app::state::replica::request::notify;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::access_event::{AccessEvent, AccessEventKind};
 use hyperion_vault_core::access_request::{RequestState, Step};
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::identity::{Identity, IdentityId, TemporaryGrant};
-use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::policy::Principal;
-use hyperion_vault_core::project::{AccessLevel, Environment, Project};
+use hyperion_vault_core::project::{AccessLevel, Project};
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::time::Timestamp;
 
 use super::RequestContext;
+use crate::owners::held::HeldAccess;
 use crate::owners::temporary::parse_reason;
 use crate::owners::{ListedGrant, Owners};
-use crate::review::{AccessReview, SubjectKind};
+use crate::review::SubjectKind;
 
 const OTHER_ENVIRONMENT: &str = "nothing was ended, because your temporary access is to another environment; check the \
                                  name, or leave it out to end all of it";
@@ -27,44 +26,8 @@ const OTHER_ENVIRONMENT: &str = "nothing was ended, because your temporary acces
 struct HandedBack {
     event: AccessEvent,
     grants: Vec<ListedGrant>,
-    check: RemainingAccessCheck,
-}
-
-/// The environments in which a person may believe that their access has ended, and which are checked for other access.
-struct RemainingAccessCheck {
     person: IdentityId,
-    mount: Mount,
-    project: Project,
-    environments: Vec<Environment>,
-}
-
-impl RemainingAccessCheck {
-    /// Returns a notice for each environment in which a role or policy still gives the person access, with the highest
-    /// such level. Reading it as a layer of another environment counts too.
-    fn notices(&self, review: &AccessReview) -> Result<Vec<String>, AppError> {
-        if self.environments.is_empty() {
-            return Ok(Vec::new());
-        }
-        let logins = review.logins_of(self.person)?;
-        let mut notices = Vec::new();
-        for environment in &self.environments {
-            for (level, below) in [("write", Some(AccessLevel::Read)), ("read", None)] {
-                let mut access =
-                    review.loss_in_project(&self.project, &self.mount, &[(environment, below)])?;
-                access.narrow_to_first_part();
-                let mut is_kept = false;
-                review.each_kept_grant(&logins, &access, &mut |_| is_kept = true)?;
-                if is_kept {
-                    notices.push(format!(
-                        "you still have {level} access to {} in another way",
-                        environment.name
-                    ));
-                    break;
-                }
-            }
-        }
-        Ok(notices)
-    }
+    held: HeldAccess,
 }
 
 impl Owners {
@@ -81,21 +44,20 @@ impl Owners {
         audit.set_name(project);
         let reason = parse_reason(reason)?;
         self.replica.barrier().await?;
-        let plan =
-            |view: &View| RequestContext::new(self, view, caller)?.hand_back(project, environment, &reason);
+        let plan = |view: &View| {
+            RequestContext::new(self, view, caller, None)?.hand_back(project, environment, &reason)
+        };
         let describe = |done: &HandedBack, audit: &mut AuditContext| {
             let ended = done
                 .grants
                 .iter()
                 .map(|it| (format!("{}/{}#none", done.event.project, it.environment), None));
             audit.set_supplied(ended);
-            audit.set_access(done.check.project.id, &done.event, &[]);
+            audit.set_access(done.held.project, &done.event, &[]);
         };
-        let HandedBack { grants, check, .. } = self.replica.change_described(plan, describe, audit).await?;
-        match self.review.blocking(move |review| check.notices(review)).await {
-            Ok(notices) => notices.into_iter().for_each(notify),
-            Err(error) => notify(format!("cannot check whether you have access in another way: {error}")),
-        }
+        let HandedBack { grants, person, held, .. } =
+            self.replica.change_described(plan, describe, audit).await?;
+        Box::pin(self.notify_held(held, move |review| review.logins_of(person))).await;
         Ok(grants)
     }
 }
@@ -125,10 +87,7 @@ impl RequestContext<'_> {
             return Err(AppError::Invalid(OTHER_ENVIRONMENT.to_owned()));
         }
         let step = self.step(reason)?;
-        entity.end_temporary_grants(step.at, |grant| ended.contains(grant));
-        entity.note_ended(&ended, &step);
-        ended.iter_mut().for_each(|grant| grant.end(step.at));
-        let grants = Vec::from_iter(ended.iter().map(list));
+        let grants = Vec::from_iter(entity.end_grants(&step, |grant| ended.contains(grant)).iter().map(list));
         let event = AccessEvent {
             project: FullPath::of(mount.path(), project.folder.as_str()).to_string(),
             access: grants.iter().map(|it| (it.environment.clone(), it.level.to_owned())).collect(),
@@ -142,20 +101,12 @@ impl RequestContext<'_> {
             commands = self.owners.settings.announce(self.view, project.id, &event, &*self.owners.entropy)?;
             commands.extend(self.store(entity)?);
         }
-        let environments = self.environments_with_grants(&project)?;
-        let check = RemainingAccessCheck { person: person.id(), mount, project, environments };
-        Ok((commands, HandedBack { event, grants, check }))
-    }
-
-    /// Returns the environments in which the caller or one of their groups has a running grant before the change.
-    fn environments_with_grants(&self, project: &Project) -> Result<Vec<Environment>, AppError> {
-        let running = self.people.reader.temporary_grants(&self.person()?.resolved, self.moment)?;
-        let has_grant = |environment: &&Environment| {
-            running
-                .iter()
-                .any(|grant| [&environment.read_role, &environment.write_role].contains(&&grant.role))
-        };
-        Ok(project.environments.iter().filter(has_grant).cloned().collect())
+        // The person may believe that all of their temporary access has ended, including that of their groups.
+        let mut running = self.people.reader.temporary_grants(&person.resolved, self.moment)?;
+        running.retain(|grant| grant.project == project.id);
+        running.iter_mut().for_each(|grant| grant.end(self.moment.now));
+        let held = HeldAccess { subject: "you still have".to_owned(), project: project.id, grants: running };
+        Ok((commands, HandedBack { event, grants, person: person.id(), held }))
     }
 }
 

@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::access_request::{AccessRequest, Approval, RequestState, Step};
 use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind};
-use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::policy::{Operation, Principal};
 use hyperion_vault_core::project::Project;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
-use super::{Case, RequestContext};
+use super::{ALREADY_APPROVED, Case, RequestContext};
 use crate::owners::Owners;
-use crate::projects::participants::Participant;
 use crate::projects::project_argument;
 
 /// The most finished requests in a list.
@@ -42,6 +42,7 @@ pub struct ListedRequest {
     pub grant: Option<IdentityId>,
     pub ends_at: Option<Timestamp>,
     pub is_active: bool,
+    pub blocked: Option<String>,
     pub ended: Option<ListedStep>,
     pub obstacle: Option<String>,
     pub is_own: bool,
@@ -55,6 +56,16 @@ pub struct ListedStep {
     pub by: String,
     pub at: Option<Timestamp>,
     pub reason: String,
+}
+
+/// What the caller can do with a request.
+struct Options<'a> {
+    may_decide: bool,
+    can_approve: bool,
+    can_acknowledge: bool,
+    obstacle: Option<String>,
+    /// While it is pending, only those that still count.
+    approvals: Vec<&'a Approval>,
 }
 
 impl From<&Step> for ListedStep {
@@ -78,7 +89,7 @@ impl Owners {
             self.projects.request_rules(caller, name)?;
             wanted = Some(self.projects.find_unchecked(&view, caller, name)?.1.id);
         }
-        let context = RequestContext::new(self, &view, caller)?;
+        let context = RequestContext::new(self, &view, caller, None)?;
         let is_wanted = |entity: &Identity, request: &AccessRequest| {
             wanted.is_none_or(|id| id == request.project)
                 && (context.is_open(entity, request)
@@ -97,9 +108,12 @@ impl Owners {
     pub async fn request(&self, caller: &Principal, id: &str) -> Result<ListedRequest, AppError> {
         self.replica.catch_up_after_miss().await?;
         let view = self.replica.view();
-        let context = RequestContext::new(self, &view, caller)?;
+        let context = RequestContext::new(self, &view, caller, None)?;
         let (requester, request) = context.find(id)?;
-        context.list(context.case(&requester, &request))
+        let case = context.case(&requester, &request);
+        let listed = context.list(case)?;
+        let has_access = listed.is_own && (listed.is_active || listed.state == RequestState::Covered);
+        Ok(ListedRequest { blocked: if has_access { context.why_blocked(case)? } else { None }, ..listed })
     }
 
     /// Returns the state and the closing step of those requests among `ids` that are still stored. This checks no
@@ -110,7 +124,7 @@ impl Owners {
         ids: &BTreeSet<String>,
     ) -> Result<BTreeMap<String, (RequestState, Option<ListedStep>)>, AppError> {
         let view = self.replica.view();
-        let context = RequestContext::new(self, &view, caller)?;
+        let context = RequestContext::new(self, &view, caller, None)?;
         let is_wanted = |request: &&AccessRequest| ids.contains(&request.id.to_string());
         let requesters = context.requesters(|it| it.access_requests().iter().any(|own| is_wanted(&own)))?;
         let found = requesters.iter().flat_map(Identity::access_requests).filter(is_wanted).map(|request| {
@@ -120,27 +134,30 @@ impl Owners {
         Ok(found.collect())
     }
 
-    /// Counts the requests that the caller can approve, and the emergencies that they can acknowledge.
-    pub fn waiting(&self, caller: &Principal) -> Result<usize, AppError> {
+    /// Counts the requests that the caller can approve, and the emergencies that they can acknowledge. Returns `None` if
+    /// they have no open request of their own, and none to decide or end.
+    pub fn waiting(&self, caller: &Principal) -> Result<Option<usize>, AppError> {
         let view = self.replica.view();
         if !self.projects.all(&view)?.iter().any(Project::has_request_rules) {
-            return Ok(0);
+            return Ok(None);
         }
-        let context = RequestContext::new(self, &view, caller)?;
+        let context = RequestContext::new(self, &view, caller, None)?;
+        let Some(person) = &context.caller else { return Ok(None) };
+        let own = &person.resolved.entity;
+        let mut count = own.access_requests().iter().any(|it| context.is_open(own, it)).then_some(0);
         let decides = |project: &Project| {
             let mut rules = project.environments.iter().filter_map(|it| it.requests.as_ref());
-            rules.any(|rule| context.caller.as_ref().is_some_and(|it| it.is_approver(Some(project), rule)))
+            rules.any(|rule| person.is_approver(Some(project), rule))
         };
         if !context.projects.iter().any(decides) {
-            return Ok(0);
+            return Ok(count);
         }
-        let waits = |entity: &Identity, request: &AccessRequest| {
-            (context.state(request) == RequestState::Pending || request.awaits_acknowledgement())
-                && context.is_approver(context.case(entity, request))
+        let is_theirs = |entity: &Identity, request: &AccessRequest| {
+            context.is_open(entity, request) && context.is_approver(context.case(entity, request))
         };
-        let mut count = 0;
-        for case in context.cases(&context.requesters_with(waits)?, waits) {
-            count += usize::from(context.waits_for_caller(case)?);
+        for case in context.cases(&context.requesters_with(is_theirs)?, is_theirs) {
+            let Options { can_approve, can_acknowledge, .. } = context.options(case)?;
+            *count.get_or_insert(0) += usize::from(can_approve || can_acknowledge);
         }
         Ok(count)
     }
@@ -189,20 +206,8 @@ impl RequestContext<'_> {
         let granted = request.granted.as_ref();
         let grant = case.requester.grant_of(request);
         let state = self.state(request);
-        let is_pending = state == RequestState::Pending;
-        let exclusion = self.why_caller_cannot_decide(case)?;
-        let may_decide = exclusion.is_none();
-        let valid = if is_pending { self.valid_approvals(case)? } else { Vec::new() };
-        let obstacle = match exclusion {
-            _ if !is_pending => None,
-            Some(cause) => Some(cause.to_owned()),
-            None => self.why_caller_cannot_approve(case, &valid)?,
-        };
-        let approvals = match is_pending {
-            true => Vec::from_iter(valid.iter().map(|(approval, _)| *approval)),
-            false => Vec::from_iter(&request.approvals),
-        };
-        let is_active = grant.map(|grant| self.people.reader.is_in_force(grant, self.moment)).transpose()?;
+        let Options { may_decide, can_approve, can_acknowledge, obstacle, approvals } = self.options(case)?;
+        let is_active = self.is_active(case)?;
         let cancellation = request.cancellation(&self.projects, self.rewinds);
         let cancelled = cancellation.filter(|_| state == RequestState::Cancelled);
         let cancelled =
@@ -214,7 +219,7 @@ impl RequestContext<'_> {
             project: self.project_name(case)?,
             environment: case.environment.map_or_else(|| request.names.1.clone(), |it| it.name.to_string()),
             level: request.level().as_str(),
-            layers: self.layers(case, is_active == Some(true))?,
+            layers: self.layers(case, is_active)?,
             reason: request.asked.reason.clone(),
             requested: request.duration,
             duration: granted.map_or_else(|| case.duration(), |granted| granted.duration),
@@ -227,39 +232,69 @@ impl RequestContext<'_> {
             acknowledged: granted.and_then(|granted| granted.acknowledged.as_ref()).map(ListedStep::from),
             grant: granted.map(|granted| granted.grant),
             ends_at: grant.map(|grant| grant.ends_at),
-            is_active: is_active == Some(true) && !case.requester.is_disabled,
+            is_active,
+            blocked: None,
             ended: granted.and_then(|granted| granted.ended.as_ref()).map(ListedStep::from),
-            can_approve: is_pending && obstacle.is_none(),
+            can_approve,
             obstacle,
             is_own: self.is_own(case),
-            can_deny: is_pending && may_decide,
-            can_acknowledge: request.awaits_acknowledgement() && may_decide,
+            can_deny: (state == RequestState::Pending || is_active) && may_decide,
+            can_acknowledge,
         })
     }
 
-    /// Whether [`Self::list`] would report that the caller can approve or acknowledge the request.
-    fn waits_for_caller(&self, case: Case<'_>) -> Result<bool, AppError> {
-        if self.why_caller_cannot_decide(case)?.is_some() {
-            return Ok(false);
+    fn options<'b>(&self, case: Case<'b>) -> Result<Options<'b>, AppError> {
+        let exclusion = self.why_caller_cannot_decide(case)?;
+        let may_decide = exclusion.is_none();
+        let can_acknowledge = may_decide && case.request.awaits_acknowledgement();
+        if self.state(case.request) != RequestState::Pending {
+            let approvals = Vec::from_iter(&case.request.approvals);
+            return Ok(Options {
+                may_decide,
+                can_approve: false,
+                can_acknowledge,
+                obstacle: None,
+                approvals,
+            });
         }
-        Ok(case.request.awaits_acknowledgement()
-            || (self.state(case.request) == RequestState::Pending
-                && self.why_caller_cannot_approve(case, &self.valid_approvals(case)?)?.is_none()))
+        let valid = self.valid_approvals(case)?;
+        let is_repeat = valid.len() < usize::from(case.rule().approvals())
+            && valid.iter().any(|(_, it)| self.caller.as_ref().is_some_and(|caller| caller.id() == it.id()));
+        let obstacle = match exclusion {
+            Some(cause) => Some(cause.to_string()),
+            None if is_repeat => Some(ALREADY_APPROVED.to_owned()),
+            None => self.why_caller_cannot_approve(case, &valid)?,
+        };
+        let approvals = valid.into_iter().map(|(approval, _)| approval).collect();
+        Ok(Options { may_decide, can_approve: obstacle.is_none(), can_acknowledge, obstacle, approvals })
     }
 
-    /// Says why a caller who may decide a pending request cannot approve it. `valid` has the approvals that still count.
-    ///
-    /// This does not check who set the caller's password, because that needs the access record. An approval checks it.
-    fn why_caller_cannot_approve(
-        &self,
-        case: Case<'_>,
-        valid: &[(&Approval, Participant)],
-    ) -> Result<Option<String>, AppError> {
-        let caller = self.person()?.id();
-        let is_repeat = valid.len() < usize::from(case.rule().approvals())
-            && valid.iter().any(|(_, approver)| approver.id() == caller);
-        let repeat = is_repeat.then(|| "you have already approved; it needs another approver".to_owned());
-        Ok(self.why_requester_is_ineligible(case)?.or(repeat))
+    pub(super) fn is_active(&self, case: Case<'_>) -> Result<bool, AppError> {
+        let grant = case.requester.grant_of(case.request).filter(|_| !case.requester.is_disabled);
+        grant.map_or(Ok(false), |grant| self.people.reader.is_in_force(grant, self.moment))
+    }
+
+    /// Says what the caller's token cannot do, of the things that their request asked for.
+    fn why_blocked(&self, case: Case<'_>) -> Result<Option<String>, AppError> {
+        let Some((project, environment)) = case.project.zip(case.environment) else { return Ok(None) };
+        let Some(mount) = self.owners.projects.mount_of(&project.folder)? else { return Ok(None) };
+        let caller = Principal { mount, ..self.principal.clone() };
+        let reach = project.reach(environment, &self.projects).map_err(AppError::internal)?;
+        let reads =
+            [&reach.own].into_iter().chain(&reach.layers).map(|place| (place, Operation::Read, "read"));
+        let write = case.request.can_write.then_some((&reach.own, Operation::Update, "change"));
+        let mut blocked = reads.chain(write).filter(|(place, operation, _)| {
+            let inside = SecretName::parse(&format!("{}/any", place.path)).ok().filter(|_| place.is_folder);
+            let name = inside.map_or_else(|| place.path.clone(), |name| name.in_mount(place.path.mount()));
+            !caller.may(*operation, &name)
+        });
+        Ok(blocked.next().map(|(place, _, verb)| {
+            format!(
+                "your token cannot {verb} {}; a `deny` in a policy overrides any grant, and an admin can find it \
+                 with `access check`",
+                place.path
+            )
+        }))
     }
 
     fn project_name(&self, case: Case<'_>) -> Result<String, AppError> {

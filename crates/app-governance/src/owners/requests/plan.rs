@@ -8,12 +8,14 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::access_event::{AccessEvent, AccessEventKind};
 use hyperion_vault_core::access_request::{RequestId, Step};
 use hyperion_vault_core::full_path::FullPath;
-use hyperion_vault_core::identity::{Identity, IdentityKind, TemporaryGrant};
+use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind, TemporaryGrant};
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use hyperion_vault_core::project::ProjectId;
 use hyperion_vault_core::state::Command;
 
 use super::{Case, ListedRequest, NO_SUCH_REQUEST, RequestContext};
+use crate::owners::Owners;
+use crate::owners::held::HeldAccess;
 
 pub(super) type Plan = (Vec<Command>, Planned);
 
@@ -21,20 +23,25 @@ pub(super) type Plan = (Vec<Command>, Planned);
 /// again.
 pub(super) struct Planned {
     /// The request as it will be after the step.
-    pub listed: ListedRequest,
+    listed: ListedRequest,
+    requester: IdentityId,
     /// The event to announce, or `None` if the step neither needs a decision nor gives access.
-    pub event: Option<AccessEvent>,
+    event: Option<AccessEvent>,
     project: ProjectId,
-    /// The grant that this step starts.
-    given: Option<TemporaryGrant>,
+    /// The grant that this step starts or ends.
+    grant: Option<TemporaryGrant>,
     notices: Vec<String>,
 }
 
-impl Planned {
-    /// Adds the notices to the response, and returns the request. Call this only after the step is committed.
-    pub(super) fn finish(self) -> ListedRequest {
-        self.notices.into_iter().for_each(notify);
-        self.listed
+impl Owners {
+    /// Adds the notices of a committed step to the response, and returns the request.
+    pub(super) async fn finish(&self, planned: Planned) -> ListedRequest {
+        let Planned { listed, requester, project, grant, notices, .. } = planned;
+        notices.into_iter().for_each(notify);
+        let subject = if listed.is_own { "you have".to_owned() } else { format!("{} has", listed.requester) };
+        let held = HeldAccess { subject, project, grants: Vec::from_iter(grant) };
+        self.notify_held(held, move |review| review.logins_of(requester)).await;
+        listed
     }
 }
 
@@ -43,7 +50,11 @@ impl RequestContext<'_> {
     pub(super) fn unchanged(&self, case: Case<'_>, notice: &str) -> Result<Plan, AppError> {
         let listed = self.list(case)?;
         let notices = vec![notice.to_owned()];
-        Ok((Vec::new(), Planned { listed, event: None, project: case.request.project, given: None, notices }))
+        let project = case.request.project;
+        Ok((
+            Vec::new(),
+            Planned { listed, requester: case.requester.id, event: None, project, grant: None, notices },
+        ))
     }
 
     /// Returns the plan that stores `requester` and announces `event`. The caller has already applied `step` to the
@@ -59,19 +70,19 @@ impl RequestContext<'_> {
         let request = requester.access_requests().iter().find(|it| it.id == id).ok_or(NO_SUCH_REQUEST)?;
         let listed = self.list(self.case(&requester, request))?;
         let project = request.project;
-        let starts_grant = matches!(event, Some(AccessEventKind::Granted | AccessEventKind::Emergency));
-        let given = requester.grant_of(request).filter(|_| starts_grant).cloned();
+        let grant =
+            requester.grant_of(request).filter(|_| event != Some(AccessEventKind::Acknowledged)).cloned();
+        let requester_id = requester.id;
         let approvers = listed.closed.as_ref().filter(|_| event == Some(AccessEventKind::Granted));
         let event = event.map(|kind| AccessEvent {
-            kind,
-            at: step.at,
             project: full_path(&listed.project),
             access: vec![(listed.environment.clone(), listed.level.to_owned())],
             holder: listed.requester.clone(),
             actor: approvers.map_or(step.by, |closed| closed.by.clone()),
             reason: step.reason,
-            duration: Some(listed.duration),
+            duration: Some(listed.duration).filter(|_| kind != AccessEventKind::Ended),
             request: Some(listed.id.clone()),
+            ..AccessEvent::new(kind, step.at)
         });
         let mut commands = Vec::from_iter(self.store(requester)?);
         if let Some(event) = &event {
@@ -82,7 +93,7 @@ impl RequestContext<'_> {
                 &*self.owners.entropy,
             )?);
         }
-        Ok((commands, Planned { listed, event, project, given, notices }))
+        Ok((commands, Planned { listed, requester: requester_id, event, project, grant, notices }))
     }
 
     /// Returns the command that stores the entity. It also turns off the entity's expiry, because an entity that a
@@ -104,7 +115,8 @@ pub(super) fn fill_audit_record(planned: &Planned, audit: &mut AuditContext) {
         None,
     )]);
     if let Some(event) = &planned.event {
-        audit.set_access(planned.project, event, planned.given.as_slice());
+        let given = planned.grant.clone().filter(|grant| !grant.is_ended);
+        audit.set_access(planned.project, event, given.as_slice());
     }
 }
 

@@ -7,14 +7,11 @@ use std::collections::BTreeSet;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthMethod, AuthMount};
-use hyperion_vault_core::identity::{
-    Alias, DirectoryAccount, Identity, IdentityId, IdentityKind, PEOPLE_SINCE,
-};
+use hyperion_vault_core::identity::{Alias, DirectoryAccount, Identity, IdentityId, IdentityKind};
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
 use hyperion_vault_core::policy::fold_case;
 use hyperion_vault_core::service_token::{TokenMetadata, TokenText};
 use hyperion_vault_core::state::table::identities::UniqueKey;
-use hyperion_vault_core::state::table::meta;
 
 use super::draft::Draft;
 use super::{Holder, Identities, IdentityReader, RightsReader, displaced_name};
@@ -28,7 +25,7 @@ const STAYS_DISABLED: &str = "the logins of a disabled person stay refused under
 impl Draft<'_> {
     /// Disables the entities to which the draft moves a leaver's logins, and keeps those that it drops.
     pub(super) fn keep_leavers(&mut self) -> Result<(), AppError> {
-        if self.leavers.is_empty() || meta::feature_level(self.reader.rows)? < PEOPLE_SINCE {
+        if self.leavers.is_empty() {
             return Ok(());
         }
         self.is_delegated = false;
@@ -95,33 +92,19 @@ impl Draft<'_> {
 }
 
 impl Identities {
-    /// Records that a disabled person's tokens have ended, and that an admin got the list of what they know. Their
-    /// temporary grants end, and do not return if they are enabled.
+    /// Records that a disabled person's tokens have ended, and that an admin got the list of what they know.
     pub async fn mark_offboarded(&self, id: IdentityId, audit: &mut AuditContext) -> Result<(), AppError> {
-        if meta::feature_level(&*self.replica.view())? < PEOPLE_SINCE {
-            return Ok(());
-        }
         let names = IdentityReader::new(&self.replica.view(), &self.grants).account_names(id)?;
         for name in names {
             name.announce_freed(&self.replica, audit).await;
         }
         audit.continue_change();
-        let marked = self.update_entity(audit, |reader, now| {
-            let Some(old) = reader.get(IdentityKind::Entity, id)? else { return Ok((None, Vec::new())) };
-            let mut new = Identity { is_offboarded: Some(true), ..old.identity.clone() };
-            new.end_temporary_grants(now, |_| true);
-            let ended = new
-                .temporary_grants()
-                .iter()
-                .filter(|grant| !old.identity.temporary_grants().contains(grant));
-            let roles: Vec<String> = ended.map(|grant| grant.role.to_string()).collect();
-            Ok(((new != old.identity).then_some(new), roles))
+        let marked = self.update_entity(audit, |reader, _| {
+            let Some(old) = reader.get(IdentityKind::Entity, id)? else { return Ok((None, ())) };
+            let new = Identity { is_offboarded: Some(true), ..old.identity.clone() };
+            Ok(((new != old.identity).then_some(new), ()))
         });
-        let roles: Vec<String> = marked.await?;
-        if !roles.is_empty() {
-            request::notify(format!("ended their temporary grants of {}", roles.join(", ")));
-        }
-        Ok(())
+        marked.await
     }
 
     /// Refuses at a new auth method the leavers of removed methods of its type. Call it before storing the mount, so that
@@ -132,9 +115,6 @@ impl Identities {
         removed: Option<&AuthMount>,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        if meta::feature_level(&*self.replica.view())? < PEOPLE_SINCE {
-            return Ok(());
-        }
         let logins = IdentityReader::new(&self.replica.view(), &self.grants).leavers_for(mount, removed)?;
         for batch in logins.chunks(COMMAND_ITEMS_MAX) {
             self.commit_as(None, audit, &|draft| {

@@ -1,10 +1,13 @@
-//! Asks a person's directories about their groups when they use another of their logins.
+//! Asks a person's directories about their groups when they use another of their logins, and when an access request
+//! is decided.
+
+use std::collections::BTreeMap;
 
 use hyperion_vault_auth::{RecheckReason, UNREADABLE_ACCOUNT, Verified};
-use hyperion_vault_core::auth::UserMapping;
-use hyperion_vault_core::identity::{Alias, CONFIRMED_GROUPS_SINCE, Identity, IdentityId};
+use hyperion_vault_core::auth::{AuthName, UserMapping};
+use hyperion_vault_core::identity::{Alias, Identity, IdentityId};
 use hyperion_vault_core::policy::fold_case;
-use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::time::Timestamp;
 
 use super::accounts::{Lookup, link_of, metadata_of};
 use super::issue::login_alias;
@@ -20,7 +23,37 @@ pub(super) struct LinkedGroups {
     pub joined: Vec<IdentityId>,
 }
 
+/// What directories have just said about some people. It is never stored, so a group that comes back counts at once.
+#[derive(Default)]
+pub struct CurrentGroups(BTreeMap<IdentityId, Vec<DirectoryAnswer>>);
+
+impl CurrentGroups {
+    /// Returns the entity without the groups that it has left, or `None` if no directory has answered for it.
+    pub fn revise(
+        &self,
+        reader: IdentityReader<'_>,
+        entity: &Identity,
+        now: Timestamp,
+    ) -> Result<Option<Identity>, AppError> {
+        let Some(answers) = self.0.get(&entity.id).filter(|all| !all.is_empty()) else { return Ok(None) };
+        let mut revised = entity.clone();
+        for answer in answers {
+            reader.apply_answer(&mut revised, answer, Joining::Forbidden, now)?;
+        }
+        Ok(Some(revised))
+    }
+}
+
 impl Logins {
+    /// Asks every directory at which these people log in. One that cannot be asked is left out.
+    pub async fn current_groups(&self, entities: &[Identity]) -> Result<CurrentGroups, AppError> {
+        let mut found = BTreeMap::new();
+        for entity in entities {
+            found.insert(entity.id, Box::pin(self.ask_directories(None, entity)).await?);
+        }
+        Ok(CurrentGroups(found))
+    }
+
     pub(super) async fn ask_at_login(
         &self,
         mounted: &MountedAuthMethod,
@@ -47,13 +80,21 @@ impl Logins {
         own: &MountedAuthMethod,
         entity: &Identity,
     ) -> Result<Vec<DirectoryAnswer>, AppError> {
+        self.ask_directories(Some(own.name()), entity).await
+    }
+
+    async fn ask_directories(
+        &self,
+        except: Option<&AuthName>,
+        entity: &Identity,
+    ) -> Result<Vec<DirectoryAnswer>, AppError> {
         let mut answers = Vec::new();
-        if entity.is_disabled || meta::feature_level(&*self.replica.view())? < CONFIRMED_GROUPS_SINCE {
+        if entity.is_disabled {
             return Ok(answers);
         }
         for directory in self.directories()? {
             let mount_accessor = directory.mount().api_accessor();
-            let Some(alias) = entity.alias_at(&mount_accessor).filter(|_| directory.name() != own.name())
+            let Some(alias) = entity.alias_at(&mount_accessor).filter(|_| Some(directory.name()) != except)
             else {
                 continue;
             };

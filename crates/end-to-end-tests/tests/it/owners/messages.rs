@@ -182,14 +182,69 @@ async fn a_chat_message_has_one_link_and_a_reason_stays_text() {
 }
 
 #[tokio::test]
+async fn messages_name_the_layers_that_the_access_reads() {
+    let company = Company::start().await;
+    let ada = company.sign_in("ada").await;
+    allow_requests(&ada).await;
+    ada.json(&in_shop("layers", &json!({"environments": ["prod"], "add": ["dev"]}))).await;
+    let [hook, slack] =
+        ["hook --access all", "slack --format slack --access all"].map(|it| add(&company, it));
+    decide(&ada, &ask(&company.sign_in("alan").await, "why").await, "approve", "").await;
+    ada.json(&grant("person", "bob", "read")).await;
+    for body in bodies(&hook, 3).await {
+        assert_eq!(body["data"]["layers"], json!(["shop/dev"]), "{body}");
+    }
+    let message = bodies(&slack, 1).await.remove(0).to_string();
+    assert!(message.contains("This includes reading the layers: shop/dev"), "{message}");
+}
+
+#[tokio::test]
+async fn the_last_destination_of_an_on_call_rule_stays() {
+    let company = Company::start().await;
+    let ada = company.sign_in("ada").await;
+    let team = Receiver::start();
+    let put = |name: &str, access: &str| {
+        let body = json!({"url": team.url(), "access": access, "problems": false, "admin_logins": true, "replace": true});
+        format!("PUT /v1/admin/notifications/{name} {body}")
+    };
+    company.admin.json(&put("team", "chosen")).await;
+    let rule =
+        in_shop("request-rules", &json!({"environment": "prod", "enabled": true, "on_call": "bea-team"}));
+    ada.expect(&rule, 409).await;
+    ada.json(&choose("team")).await;
+    ada.json(&rule).await;
+
+    let remove = "DELETE /v1/admin/notifications/team";
+    let unchoose = in_shop("destinations", &json!({"name": "team", "is_chosen": false}));
+    for (caller, change) in
+        [(&company.admin, remove), (&company.admin, &put("team", "none")), (&ada, &unchoose)]
+    {
+        let refusal = caller.expect(change, 409).await;
+        assert!(refusal.contains("only team is told"), "{refusal}");
+    }
+    company.admin.json(&put("other", "all")).await;
+    company.admin.json(remove).await;
+
+    // A deleted environment holds no destination, so it cannot come back without one.
+    company.post("admin/projects/shop/delete", json!({"environment": "prod"})).await;
+    company.admin.json("DELETE /v1/admin/notifications/other").await;
+    let refusal = company.admin.expect(&in_shop("undelete", &json!({"environment": "prod"})), 409).await;
+    assert!(refusal.contains("nobody would be told"), "{refusal}");
+}
+
+#[tokio::test]
 async fn an_emergency_falls_back_to_the_destinations_of_problems_and_outlasts_a_restore() {
     let company = Company::start().await;
     let ada = company.sign_in("ada").await;
     let rule = json!({"environment": "prod", "enabled": true, "on_call": "bea-team"});
-    let warned = ada.expect(&in_shop("request-rules", &rule), 200).await;
-    assert!(warned.contains("no destination would be told of an emergency in shop/prod"), "{warned}");
-    let earlier = backup(&company.vault).await;
+    let refusal = ada.expect(&in_shop("request-rules", &rule), 409).await;
+    assert!(
+        refusal.contains("nobody would be told when someone on call takes access to shop/prod"),
+        "{refusal}"
+    );
     let alerts = add(&company, "alerts");
+    ada.json(&in_shop("request-rules", &rule)).await;
+    let earlier = backup(&company.vault).await;
     alerts.respond_with(503);
     let bea = company.sign_in("bea").await;
     for reason in ["one", "two"] {

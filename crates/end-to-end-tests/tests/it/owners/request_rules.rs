@@ -1,8 +1,10 @@
 //! The rules of access requests, through the native API. `shop` is owned by Ada and Cy, and Alan writes `dev`.
 
 mod changes;
+mod layers;
 mod self_approval;
 
+use hyperion_vault_fixtures::webhook::Receiver;
 use serde_json::{Value, json};
 
 use super::company::{Company, PROJECTS};
@@ -34,6 +36,14 @@ impl Shop {
         alan.expect(&ask("read", 60), 403).await;
         ada.json(&rule(json!({"enabled": true}))).await;
         Shop { company, ada, cy, alan }
+    }
+
+    /// An on-call rule needs a destination.
+    async fn add_destination(&self) -> Receiver {
+        let receiver = Receiver::start();
+        let body = json!({"url": receiver.url(), "access": "all"});
+        self.company.admin.json(&format!("PUT /v1/admin/notifications/chat {body}")).await;
+        receiver
     }
 
     async fn set_group(&self, name: &str, members: &[&Caller]) -> Value {
@@ -152,6 +162,49 @@ async fn direct_grants_close_requests_and_end_with_a_reason() {
 }
 
 #[tokio::test]
+async fn an_answer_about_a_grant_says_what_the_holder_has_and_until_when() {
+    let Shop { ada, alan, company: _company, .. } = &Shop::open().await;
+    let lend = |level: &str, secs: u64| {
+        let body =
+            json!({"kind": "person", "name": "alan", "access": {"prod": level}, "duration_secs": secs});
+        in_shop("temporary-access", &body)
+    };
+    assert_eq!(notices(ada, &lend("write", 600)).await, "");
+    let grants = ada.json(&format!("GET {PROJECTS}/shop/temporary-access")).await;
+    let writes =
+        format!("userpass/alan has write access to prod until {}", grants[0]["ends_at"].as_str().unwrap());
+    assert_eq!(notices(ada, &lend("read", 2)).await, writes);
+    let request = alan.json(&ask("read", 3_600)).await;
+    let answer = notices(ada, &approve(&request)).await;
+    let end = current(ada, &request).await["ends_at"].take();
+    assert_eq!(answer, format!("{writes}, and read access to prod until {}", end.as_str().unwrap()));
+    assert_eq!(notices(ada, &decide(&request, "deny", &json!({"reason": "enough"}))).await, writes);
+    alan.expect(WRITE, 200).await;
+    assert_eq!(notices(ada, &lend("none", 0)).await, "");
+    alan.expect(READ, 403).await;
+}
+
+#[tokio::test]
+async fn a_grant_stays_ended_when_its_holder_is_enabled_again() {
+    let Shop { company, ada, alan, .. } = &Shop::open().await;
+    let entity = format!("identity/entity/id/{}", entity_of(alan).await.as_str().unwrap());
+    let native = ["disable", "enable"].map(|step| (format!("admin/people/{step}"), json!({"name": "alan"})));
+    let vault_api = [true, false].map(|disabled| (entity.clone(), json!({"disabled": disabled})));
+    for steps in [native, vault_api] {
+        let request = company.sign_in("alan").await.json(&ask("read", 600)).await;
+        assert_eq!(ada.json(&approve(&request)).await["active"], true);
+        for (path, body) in steps {
+            company.post(&path, body).await;
+            let listed = current(ada, &request).await;
+            assert_eq!(listed["active"], false);
+            assert_eq!(listed["ended"]["reason"], "the holder was disabled");
+            assert_eq!(ada.json(&format!("GET {PROJECTS}/shop/temporary-access")).await[0]["active"], false);
+        }
+        company.sign_in("alan").await.expect(READ, 403).await;
+    }
+}
+
+#[tokio::test]
 async fn strangers_learn_nothing_and_nobody_floods_the_approvers() {
     let shop = Shop::open().await;
     let bob = shop.company.sign_in("bob").await;
@@ -193,11 +246,12 @@ async fn an_emergency_stays_listed_until_someone_else_acknowledges_it() {
     let Shop { company, ada, cy, .. } = &shop;
     let bob = company.sign_in("bob").await;
     shop.set_group("on-call", &[&bob, cy]).await;
+    let _chat = shop.add_destination().await;
     ada.json(&rule(json!({"on_call": "on-call"}))).await;
     let review = company.admin.expect("GET /v1/admin/access?name=shop/prod", 200).await;
     assert!(review.contains("userpass/bob") && review.contains("being on call"), "{review}");
 
-    assert!(notices(cy, &ask("read", 60)).await.contains("no destination"));
+    assert_eq!(cy.json(&ask("read", 60)).await["emergency"], true);
     cy.expect(READ, 200).await;
     cy.json(&in_shop("end-access", &json!({}))).await;
     let [id] = open_requests(ada).await.try_into().unwrap();

@@ -1,5 +1,6 @@
 //! Ordinary users ask for access, decide on it and end it.
 
+use hyperion_vault_fixtures::webhook::Receiver;
 use reqwest::Method;
 use serde_json::json;
 
@@ -268,9 +269,42 @@ async fn page_that_showed_other_layers_approves_nothing() {
     tick(shop.admin.open(&format!("{SHOP}&do=add-layer")).await, "environment", "prod", true);
     shop.admin.press("preview", &[("name", "dev")]).await.press("save", &[]).await;
 
-    cy.press("approve", &[]).await.expect(400, "layers have changed").expect(400, "shop/dev (read-only)");
+    cy.press("approve", &[]).await.expect(400, "a layer that the request does not cover");
+    cy.lacks("name=\"approve\"");
     assert!(!reads(&shop.vault, &token, "shop/prod").await);
-    cy.press("approve", &[]).await.shows("granted until");
+}
+
+#[tokio::test]
+async fn running_grant_stays_in_the_menu_and_its_end_is_explained() {
+    let mut shop = Shop::start().await;
+    shop.admin.api.json(r#"PATCH /v1/secrets/shop/prod {"KEY":"value"}"#).await;
+    confirm(&mut shop.admin, RULE, &[("requests", "on")]).await;
+    let mut bob = shop.tab("bob").await;
+    let request = ask(&mut bob, &[("reason", "INC-7")]).await;
+    shop.tab("ada").await.open(&request).await.press("approve", &[]).await.shows("End access");
+    let mut project = shop.tab("bob").await;
+    project.open("/ui/compare?project=shop&left=shop/prod").await;
+    confirm(&mut shop.admin, RULE, &[("requests", "off")]).await;
+
+    bob.open("/ui/secrets/").await.shows("href=\"/ui/requests\"");
+    bob.open(&request).await.press("hand_back", &[("reason", "all done")]).await;
+    bob.open("/ui/requests").await.shows("userpass/ada").lacks("all done");
+    bob.open("/ui/secrets/").await.lacks("/ui/requests");
+    project.press("reveal", &[]).await.shows("Your access to it has ended").lacks("Folder or secret");
+}
+
+#[tokio::test]
+async fn approver_ends_the_grant() {
+    let mut shop = Shop::start().await;
+    shop.add_group("leads", "eve").await;
+    let token = log_in(&shop.admin, "bob").await;
+    confirm(&mut shop.admin, RULE, &[("requests", "on"), ("approvers", "leads")]).await;
+    let request = ask(&mut shop.tab("bob").await, &[("reason", "INC-7")]).await;
+    let mut eve = shop.tab("eve").await;
+    eve.open(&request).await.press("approve", &[]).await.shows("href=\"/ui/requests\"");
+    assert!(reads(&shop.vault, &token, "shop/prod").await);
+    eve.press("deny", &[("reason", "wrong person")]).await.shows("now ended").lacks("End access");
+    assert!(!reads(&shop.vault, &token, "shop/prod").await);
 }
 
 #[tokio::test]
@@ -295,6 +329,8 @@ async fn project_in_another_mount_takes_requests() {
 async fn emergency_is_listed_until_it_is_acknowledged() {
     let mut shop = Shop::start().await;
     shop.add_group("oncall", "bob").await;
+    let chat = Receiver::start();
+    shop.admin.api.json(&format!("PUT /v1/admin/notifications/chat {}", json!({"url": chat.url()}))).await;
     let mut ada = shop.tab("ada").await;
     let mut bob = shop.tab("bob").await;
     confirm(&mut ada, RULE, &[("requests", "on"), ("on_call", "oncall")]).await;

@@ -71,7 +71,7 @@ pub(crate) async fn list(ui: &WebUi, call: &mut Call) -> HandlerResult {
 }
 
 fn row(frame: &Frame, request: &ListedRequest) -> Row {
-    let decision = request.ended.as_ref().or(request.closed.as_ref());
+    let decision = request.closed.as_ref();
     let texts = [
         format!("{}, {}", request.requester, frame.ago(&request.requested_at)),
         display::span(request.duration),

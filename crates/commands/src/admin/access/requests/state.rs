@@ -7,7 +7,7 @@ pub(super) enum State {
     Pending,
     HasAccess,
     Denied,
-    /// It was withdrawn or cancelled, it has expired, or its grant has ended.
+    /// It was withdrawn or cancelled, it has expired, or its grant has ended or is blocked by a policy.
     NoAccess,
 }
 
@@ -15,6 +15,7 @@ impl State {
     pub(super) fn of(request: &AccessRequest) -> State {
         match request.state.as_str() {
             "pending" => State::Pending,
+            _ if request.blocked.is_some() => State::NoAccess,
             "granted" if request.active => State::HasAccess,
             "covered" => State::HasAccess,
             "denied" => State::Denied,

@@ -19,6 +19,7 @@ pub(super) fn describe(request: &AccessRequest) -> String {
     facts.extend(request.ended.as_ref().map(|ended| ("ended", step(ended))));
     facts.extend(request.acknowledged.as_ref().map(|seen| ("acknowledged", step(seen))));
     facts.extend(request.obstacle.clone().filter(|_| !request.own).map(|obstacle| ("note", obstacle)));
+    facts.extend(request.blocked.clone().map(|cause| ("blocked", cause)));
     facts.extend(next_step(request).map(|command| ("next", command)));
     let heading = format!("{requester}: {level} access to {project}/{environment} for {}", time(request));
     let facts = facts.iter().map(|(label, text)| format!("  {label:<13}{text}"));
@@ -67,6 +68,8 @@ fn next_step(request: &AccessRequest) -> Option<String> {
         Some(format!("`{}`, or `access deny` with a --reason", command("access approve")))
     } else if request.can_acknowledge {
         Some(format!("`{}`", command("access acknowledge")))
+    } else if request.can_deny && request.active {
+        Some(format!("to end it early, `{}` with a --reason", command("access deny")))
     } else {
         None
     }

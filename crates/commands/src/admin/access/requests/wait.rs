@@ -22,6 +22,8 @@ use crate::watch::is_temporary;
 const POLL_BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(5));
 /// Long enough for a restart of the only node, or of its machine.
 const OUTAGE_MAX: Duration = Duration::from_secs(900);
+/// How often a token that lacks the granted access is tried.
+const CONFIRMATIONS_MAX: u32 = 4;
 
 pub(super) async fn for_decision(
     client: &Client,
@@ -39,6 +41,9 @@ pub(super) async fn for_decision(
             }
         };
     }
+    if request.grant.is_some() || State::of(&request) == State::HasAccess {
+        request = confirm(client, &request.id).await.map_err(with_hint)?;
+    }
     let code = match State::of(&request) {
         State::HasAccess => {
             return output::print(format, &request, text::describe).map(|()| ExitCode::SUCCESS);
@@ -49,6 +54,18 @@ pub(super) async fn for_decision(
     output::print(format, &request, |_| String::new())?;
     report_error(&format!("the request gives you no access\n{}", text::describe(&request)));
     Ok(code)
+}
+
+/// Reads the request until the token has its access. A node may have checked the token just before it learned of the grant.
+async fn confirm(client: &Client, id: &str) -> Result<AccessRequest, ClientError> {
+    for tries in 1..CONFIRMATIONS_MAX {
+        let request = client.access_request(id).await?;
+        if request.blocked.is_none() {
+            return Ok(request);
+        }
+        sleep(POLL_BACKOFF.pause(tries)).await;
+    }
+    client.access_request(id).await
 }
 
 async fn poll(client: &Client, mut request: AccessRequest) -> Result<AccessRequest, ClientError> {

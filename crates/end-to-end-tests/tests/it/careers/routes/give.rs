@@ -99,7 +99,7 @@ impl Office<'_> {
             }
             Route::PendingRequest => return self.leave_request_pending(through).await,
             Route::ApprovedRequest => return self.get_request_approved(through).await,
-            Route::OnCall => return self.put_on_call(through).await,
+            Route::OnCall => return self.put_on_call().await,
             Route::Emergency => return self.declare_emergency(through).await,
             Route::ProjectToken => return self.issue_project_token(through).await,
             Route::CiLogin => return self.add_ci_login(through).await,

@@ -5,6 +5,9 @@ use serde_json::{Value, json};
 use super::credentials::{Credential, Kind};
 use super::office::{BASE, COMMON, Environment, Office, PASSWORD, PROD, text};
 
+/// The rules of an environment and its layers must name the same group.
+const ON_CALL: &str = "responders";
+
 impl Office<'_> {
     /// Olga decides, and owns nothing. Being allowed to ask is not a route.
     pub(super) async fn set_up_requests(&mut self) {
@@ -14,11 +17,12 @@ impl Office<'_> {
         self.approver = text(&auth["client_token"]);
         self.set_members("approvers", json!([auth["entity_id"]])).await;
         self.set_members("requesters", json!([self.entity])).await;
+        self.set_members(ON_CALL, json!([])).await;
+        self.admin("PUT admin/notifications/chat", json!({"url": self.chat.url(), "access": "all"})).await;
         for environment in [PROD, BASE, COMMON] {
-            self.set_members(&on_call_group(environment), json!([])).await;
             let rule = json!({
                 "environment": environment.name, "enabled": true, "requesters": "requesters",
-                "approvers": "approvers", "on_call": on_call_group(environment),
+                "approvers": "approvers", "on_call": ON_CALL,
             });
             self.admin(&environment.post("request-rules"), rule).await;
         }
@@ -37,16 +41,16 @@ impl Office<'_> {
         }
     }
 
-    pub(super) async fn put_on_call(&mut self, through: Environment) {
-        self.set_members(&on_call_group(through), json!([self.entity])).await;
+    pub(super) async fn put_on_call(&mut self) {
+        self.set_members(ON_CALL, json!([self.entity])).await;
         self.was_on_call = true;
     }
 
     /// They keep the grant after their shift.
     pub(super) async fn declare_emergency(&mut self, through: Environment) {
-        self.put_on_call(through).await;
+        self.put_on_call().await;
         assert_ne!(self.ask(through).await["state"], "pending");
-        self.set_members(&on_call_group(through), json!([])).await;
+        self.set_members(ON_CALL, json!([])).await;
     }
 
     /// Whether approving a request now gives them the target.
@@ -86,8 +90,4 @@ impl Office<'_> {
     async fn set_members(&self, group: &str, members: Value) {
         self.admin(&format!("POST identity/group/name/{group}"), json!({"member_entity_ids": members})).await;
     }
-}
-
-fn on_call_group(environment: Environment) -> String {
-    format!("responders-{}", environment.name)
 }

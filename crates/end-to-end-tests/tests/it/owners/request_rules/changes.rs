@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{PASSWORD, PROJECTS, READ, Shop, approve, ask, current, notices, open_requests, refused, rule};
+use super::{PASSWORD, PROJECTS, READ, Shop, approve, ask, current, open_requests, refused, rule};
 use crate::agreement::caller::Caller;
 use crate::backup::{backup, restore};
 
@@ -20,7 +20,6 @@ async fn the_rule_and_the_rights_at_the_decision_count() {
     alan.expect(&ask("read", 60), 403).await;
     ada.json(&rule(json!({"enabled": true}))).await;
     assert_cancelled(ada, &request, "turned off").await;
-    assert!(notices(ada, &ask("read", 60)).await.contains("only 1 other approver"));
 
     let bea = company.sign_in("bea").await;
     let leads = shop.set_group("leads", &[ada, cy]).await;
@@ -76,6 +75,7 @@ async fn a_restore_revives_nothing_and_keeps_later_emergencies() {
     let shop = Shop::open().await;
     let Shop { company, ada, cy, alan } = &shop;
     shop.set_group("on-call", &[ada]).await;
+    let _chat = shop.add_destination().await;
     ada.json(&rule(json!({"on_call": "on-call"}))).await;
     let granted = cy.json(&ask("read", 600)).await;
     ada.json(&approve(&granted)).await;

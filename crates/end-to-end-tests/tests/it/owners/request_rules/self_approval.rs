@@ -181,6 +181,7 @@ async fn an_invited_approver_acknowledges_only_an_owners_emergency() {
     let puppet = company.sign_in("puppet").await;
     shop.set_group("leads", &[&eve, &puppet]).await;
     shop.set_group("on-call", &[ada, &bob]).await;
+    let _chat = shop.add_destination().await;
     ada.json(&rule(json!({"approvers": "leads", "on_call": "on-call"}))).await;
 
     let acknowledge = decide(&bob.json(&ask("read", 60)).await, "acknowledge", &json!({}));

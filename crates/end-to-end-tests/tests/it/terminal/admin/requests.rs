@@ -1,6 +1,7 @@
 //! `project requests`, and the `access` commands with which ordinary users ask and decide.
 
 mod approvers;
+mod directory;
 mod endings;
 
 use std::fs;
@@ -237,6 +238,21 @@ async fn waiting_ends_with_the_outcome_and_its_reason() {
     let waiter = Waiter::start(&bob, ASK).await;
     ada.ok("project grant shop bob --read prod --for 8h");
     assert_has(&waiter.finish(Some(0)).await, &["covered"]);
+}
+
+#[tokio::test]
+async fn waiting_fails_while_a_policy_denies_the_access() {
+    let vault = start();
+    let Shop { admin, ada, bob } = Shop::with_requests(&vault);
+    admin.save("no.hcl", r#"path "secret/data/shop/prod" { capabilities = ["deny"] }"#);
+    admin.ok("write sys/policies/acl/no-prod policy=@no.hcl");
+    admin.ok("group create restricted --member bob --policy no-prod");
+    let waiter = Waiter::start(&bob, ASK).await;
+    ada.expect(&format!("access approve {}", waiter.id), 0, "has no access to prod despite the grant");
+    assert_has(&waiter.finish(Some(1)).await, &["your token cannot read shop/prod", "`deny`"]);
+    bob.expect(READ, 4, "");
+    admin.ok("group edit restricted --remove-member bob");
+    assert_eq!(bob.ok(READ), "for-prod");
 }
 
 #[test]

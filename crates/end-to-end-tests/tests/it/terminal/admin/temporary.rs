@@ -20,7 +20,7 @@ fn run_caches_only_what_lasting_access_reads() {
     admin.expect(
         "project grant shop bob --read dev,prod --for 4h --reason INC-7",
         0,
-        "also has lasting read access to dev",
+        "bob has read access to dev with no end",
     );
     assert_eq!(entries_after("--all shop/prod", "temporary access"), 0);
     assert_eq!(entries_after("--layer shop/dev --layer /secret/shop/prod", "temporary access"), 0);

@@ -46,22 +46,11 @@ async fn decide(ui: &WebUi, user: &User, id: &str, form: &Form, call: &mut Call)
     let (_, action, audited_as, done) =
         pressed.ok_or_else(|| AppError::Invalid("the form does not specify an action".to_owned()))?;
     call.audit.set_action(audited_as, 303);
-    if matches!(action, RequestAction::Approve(_)) {
-        check_layers(ui, user, id, call).await?;
+    let decided = ui.owners.decide(&user.principal, id, action, form.text("reason"), &mut call.audit).await?;
+    if action == RequestAction::Deny && decided.grant.is_some() {
+        return Ok(Notice::new(NoticeKind::Revoked, "Temporary access"));
     }
-    ui.owners.decide(&user.principal, id, action, form.text("reason"), &mut call.audit).await?;
     Ok(Notice::new(done, "Request"))
-}
-
-/// Refuses an approval from a page that showed other layers. The form's address lists them.
-async fn check_layers(ui: &WebUi, user: &User, id: &str, call: &mut Call) -> Result<(), AppError> {
-    let query = Form::parse(call.raw_query())?;
-    let request = ui.owners.request(&user.principal, id).await?;
-    if request.can_approve && query.text("layers") != request.layers.join(" ") {
-        let message = "the layers have changed since you opened this page; review them, and decide again";
-        return Err(AppError::Conflict(message.to_owned()));
-    }
-    Ok(())
 }
 
 async fn hand_back(
@@ -88,7 +77,9 @@ async fn page(ui: &WebUi, user: &User, call: &mut Call) -> Result<AdminPage, App
     let mut page = AdminPage::new(user, call, parent(), title, address(&request.id));
     page.links = related_links(ui, user, &request);
     page.blocks.push(Block::Facts(facts(&page.frame, &request)));
-    if !request.is_own {
+    if let Some(cause) = request.blocked.as_deref().filter(|_| request.is_active) {
+        page.blocks.push(Block::Warning(sentence(cause)));
+    } else if !request.is_own {
         page.blocks.extend(request.obstacle.as_deref().map(|obstacle| Block::Warning(sentence(obstacle))));
     } else if request.state == RequestState::Pending {
         let rules = user.requestable_at(&environment_path(&request));
@@ -155,8 +146,6 @@ fn duration(request: &ListedRequest) -> String {
 
 fn add_forms(page: &mut AdminPage, request: &ListedRequest) {
     if request.can_approve {
-        let layers = request.layers.join(" ");
-        page.address = links::address(&format!("requests/{}", request.id), &[("layers", &layers)]);
         let duration = duration_input("Grant for", request.duration, request.duration);
         page.add_form(
             "",
@@ -165,8 +154,10 @@ fn add_forms(page: &mut AdminPage, request: &ListedRequest) {
         );
     }
     if request.can_deny {
-        let reason = Input::text("reason", "Reason to deny", "").hint("The requester will see it.");
-        page.add_form("", vec![reason], ("deny", "Deny"));
+        let (label, button) =
+            if request.is_active { ("Reason to end it", "End access") } else { ("Reason to deny", "Deny") };
+        let reason = Input::text("reason", label, "").hint("The requester will see it.");
+        page.add_form("", vec![reason], ("deny", button));
     }
     if request.can_acknowledge {
         page.add_form("", Vec::new(), ("acknowledge", "Acknowledge"));

@@ -53,6 +53,51 @@ fn nobody_approves_their_own_request() {
 }
 
 #[test]
+fn a_login_that_resembles_the_requester_or_an_approver_approves_once_an_admin_says_that_they_differ() {
+    let vault = start();
+    let Shop { admin, ada, bob } = Shop::with_requests(&vault);
+    admin.ok("write sys/auth/sso type=userpass");
+    let [other_bob, other_ada] = ["b.o.b", "ada"].map(|name| second_login(&admin, name));
+    admin.ok("project edit shop --add-owner sso/b.o.b --add-owner sso/ada");
+    ada.ok("project requests shop -e prod --approvals 2");
+    let id = bob.ask(ASK);
+    let approve = format!("access approve {id}");
+    other_bob.expect(&approve, 1, "userpass/bob could be your own second login");
+    let listed = other_bob.request(&id);
+    assert_eq!(listed["can_approve"], false);
+    let refusal = listed["obstacle"].as_str().unwrap();
+    ada.ok(&approve);
+    other_ada.expect(&approve, 1, "userpass/ada could be your own second login");
+    bob.expect(READ, 4, "");
+
+    admin.ok(refusal.split_once("`hyperion-vault ").unwrap().1.split_once('`').unwrap().0);
+    other_bob.ok(&approve);
+    assert_eq!(bob.ok(READ), "for-prod");
+}
+
+#[test]
+fn an_approver_who_owns_nothing_ends_the_grant() {
+    let vault = start();
+    let Shop { admin, ada, bob } = Shop::with_requests(&vault);
+    let cy = user(&admin, "cy");
+    admin.ok("group create leads --member cy");
+    ada.ok("project requests shop -e prod --approvers leads");
+    let id = bob.ask(ASK);
+    cy.expect(&format!("access approve {id}"), 0, &format!("access deny {id}"));
+    cy.expect("project grant shop bob --end prod", 4, "access deny ID");
+    let end = format!("access deny {id} --reason resolved");
+    user(&admin, "eve").expect(&end, 3, "no such request");
+    assert_eq!(bob.ok(READ), "for-prod");
+    cy.expect(&end, 0, "granted; ended");
+    bob.expect(READ, 4, "");
+    bob.ok("secret get shop/dev");
+    cy.expect(&end, 1, "the access has ended");
+    let ended = bob.request(&id)["ended"].take();
+    assert_eq!((&ended["by"], &ended["reason"]), (&json!("userpass/cy"), &json!("resolved")));
+    ada.expect("access evidence shop --since 1h", 0, "resolved");
+}
+
+#[test]
 fn two_approvals_need_two_people_and_none_is_no_option() {
     let vault = start();
     let Shop { admin, ada, bob } = Shop::with_requests(&vault);
@@ -131,7 +176,11 @@ fn an_emergency_is_granted_at_once_and_listed_until_someone_else_acknowledges_it
     let Shop { admin, ada, bob } = Shop::with_requests(&vault);
     admin.ok("group create oncall --member bob");
     admin.ok("project edit shop --add-owner bob");
-    ada.ok("project requests shop -e prod --on-call oncall --max-time 2h");
+    let turn_on = "project requests shop -e prod --on-call oncall --max-time 2h";
+    ada.expect(turn_on, 1, "nobody would be told");
+    let chat = Receiver::start();
+    admin.piped("notify add chat --access all", chat.url(), 0, "");
+    ada.ok(turn_on);
     bob.expect("access request shop --read prod --for 3h --reason INC-7", 1, "");
     let id = bob.ask(&format!("{ASK} --wait"));
     assert_eq!(bob.ok(READ), "for-prod");
@@ -152,6 +201,8 @@ fn leaving_the_on_call_group_lists_a_running_emergency() {
     let vault = start();
     let Shop { admin, ada, bob } = Shop::with_requests(&vault);
     admin.ok("group create oncall --member bob");
+    let chat = Receiver::start();
+    admin.piped("notify add chat --access all", chat.url(), 0, "");
     ada.ok("project requests shop -e prod --on-call oncall");
     bob.ask(ASK);
     admin.expect("group edit oncall --remove-member bob", 0, "a temporary grant of the role shop-prod-read");

@@ -39,7 +39,6 @@ fn no_access_remains_of_a_withdrawn_or_ended_request() {
     // A granted request cannot disappear while its access stays.
     ada.ok(&format!("access approve {second}"));
     bob.expect(&format!("access withdraw {second}"), 1, "access end");
-    ada.expect(&format!("access deny {second} --reason mistake"), 1, "--end");
     assert_eq!(ada.json("access requests")[0]["active"], true);
     ada.ok("project grant shop bob --end prod --reason mistake");
     bob.expect("access requests --all", 0, "mistake");

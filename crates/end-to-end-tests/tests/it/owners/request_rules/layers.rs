@@ -1,0 +1,96 @@
+//! A request also opens the layers of its environment.
+
+use serde_json::{Value, json};
+
+use super::{Shop, approve, ask, current, decide, in_shop, refused, rule};
+
+const READ_LAYER: &str = "GET /v1/secrets/shop/base";
+
+fn layer(change: &str) -> String {
+    in_shop("layers", &json!({"environments": ["prod"], change: ["base"]}))
+}
+
+fn rule_of_layer(mut change: Value) -> String {
+    change["environment"] = json!("base");
+    in_shop("request-rules", &change)
+}
+
+async fn shop_with_base() -> Shop {
+    let shop = Shop::open().await;
+    let base = json!({"environments": [{"name": "base"}]});
+    shop.ada.json(&format!("PUT {}/shop {base}", super::PROJECTS)).await;
+    shop
+}
+
+#[tokio::test]
+async fn an_approval_opens_no_layer_that_was_added_after_the_request() {
+    let Shop { ada, cy, alan, company: _company } = &shop_with_base().await;
+    ada.json(&rule(json!({"approvals": 2}))).await;
+    let first = alan.json(&ask("read", 600)).await;
+    cy.json(&approve(&first)).await;
+    ada.json(&layer("add")).await;
+    refused(ada, &approve(&first), 409, "a layer that the request does not cover").await;
+    alan.expect(READ_LAYER, 403).await;
+
+    let second = alan.json(&ask("read", 600)).await;
+    assert_eq!((&second["layers"], &second["approvals"]), (&json!(["shop/base"]), &json!([])));
+    ada.json(&layer("remove")).await;
+    assert_eq!(current(alan, &first).await["state"], "cancelled");
+    for approver in [ada, cy] {
+        approver.json(&approve(&second)).await;
+    }
+    ada.json(&layer("add")).await;
+    alan.expect(READ_LAYER, 200).await;
+}
+
+#[tokio::test]
+async fn a_running_grant_gets_no_layer_that_its_request_did_not_cover() {
+    let Shop { ada, alan, company: _company, .. } = &shop_with_base().await;
+    let request = alan.json(&ask("read", 600)).await;
+    ada.json(&approve(&request)).await;
+    refused(ada, &layer("add"), 409, "userpass/alan has access to prod until").await;
+    ada.json(&decide(&request, "deny", &json!({"reason": "prod changes"}))).await;
+    ada.json(&layer("add")).await;
+    alan.expect(READ_LAYER, 403).await;
+}
+
+#[tokio::test]
+async fn conflicting_rules_are_refused_in_every_order() {
+    let shop = shop_with_base().await;
+    let Shop { company, ada, .. } = &shop;
+    ada.json(&layer("add")).await;
+    for (mut stricter, setting) in [
+        (json!({"approvals": 2}), "fewer approvals"),
+        (json!({"approvers": "ada-team"}), "other approvers"),
+        (json!({"requesters": "ada-team"}), "other requesters"),
+        (json!({"max_duration_secs": 60}), "a longer time"),
+    ] {
+        stricter["enabled"] = json!(true);
+        let cause = format!("shop/prod would also open its layer shop/base, with {setting}");
+        refused(ada, &rule_of_layer(stricter), 409, &cause).await;
+    }
+    ada.json(&rule(json!({"approvals": 2}))).await;
+    ada.json(&rule_of_layer(json!({"enabled": true, "approvals": 2}))).await;
+    let _chat = shop.add_destination().await;
+    refused(ada, &rule(json!({"on_call": "ada-team"})), 409, "another on-call group").await;
+    refused(ada, &rule(json!({"approvals": 1})), 409, "fewer approvals").await;
+
+    company.post("admin/projects/shop/delete", json!({"environment": "base"})).await;
+    ada.json(&rule(json!({"approvals": 1}))).await;
+    let undelete = in_shop("undelete", &json!({"environment": "base"}));
+    refused(&company.admin, &undelete, 409, "fewer approvals").await;
+    ada.json(&rule(json!({"approvals": 2}))).await;
+    company.admin.json(&undelete).await;
+
+    ada.json(&layer("remove")).await;
+    ada.json(&rule(json!({"approvals": 1}))).await;
+    refused(ada, &layer("add"), 409, "fewer approvals").await;
+
+    // The layer of another project has a rule too.
+    company
+        .post("admin/projects/shop-eu/layers", json!({"environments": ["prod"], "share_with": ["shop"]}))
+        .await;
+    ada.json(&in_shop("layers", &json!({"environments": ["prod"], "add": ["shop-eu/prod"]}))).await;
+    let stricter = rule(json!({"enabled": true, "approvals": 2})).replace("/shop/", "/shop-eu/");
+    refused(&company.admin, &stricter, 409, "its layer shop-eu/prod").await;
+}
