@@ -13,14 +13,14 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::Args;
-use hyperion_vault_api::client::{Client, ClientError};
+use hyperion_vault_api::client::Client;
 use serde_json::value::RawValue;
 
 pub use self::discard::DiscardArgs;
 pub use self::export::ExportArgs;
 pub use self::search::SearchArgs;
 pub use self::status::StatusArgs;
-use crate::failure::with_hint;
+use crate::failure::{with_hint, with_upgrade_hint};
 use crate::output::{is_pipe_open, report_error};
 use crate::remote::{Remote, block_on};
 use crate::watch::is_temporary;
@@ -76,15 +76,6 @@ impl Filters {
         let all =
             [("actor", actor), ("name", name), ("mount", mount), ("action", action), ("outcome", outcome)];
         all.into_iter().filter_map(|(name, value)| Some((name, value.as_deref()?))).collect()
-    }
-}
-
-fn with_upgrade_hint(error: ClientError) -> anyhow::Error {
-    match error.status() {
-        Some(404) => anyhow::anyhow!(
-            "the server is too old for this command; upgrade it, or use `audit tail` on each node"
-        ),
-        _ => with_hint(error),
     }
 }
 

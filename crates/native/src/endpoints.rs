@@ -474,11 +474,11 @@ endpoints! {
         Spec::new("Start or stop announcing a project's requests and grants", Token).request::<DestinationChoice>();
 
     ListAccessEvidence GET "/v1/admin/access-evidence" 200 Latest Token AuditRead evidence::list(audit_trails, owners, people):
-        Spec::new("List requests and temporary grants, with what was read under each", Token).response::<AccessEvidence>()
+        Spec::new("List requests and temporary grants, with what was read and changed under each", Token).response::<AccessEvidence>()
             .query(&[
                 ("project", Text, "Name or full path of one project"),
-                ("from", Text, "List what began at or after this time (RFC 3339)"),
-                ("to", Text, "List what began before this time (RFC 3339)"),
+                ("from", Text, "The start of the period (RFC 3339)"),
+                ("to", Text, "The end of the period, exclusive (RFC 3339)"),
             ]);
 
     ListProjects GET "/v1/admin/projects" 200 Configurable Token ProjectList projects::list(projects):

@@ -9,7 +9,7 @@ use hyperion_vault_core::name::SecretName;
 use hyperion_vault_formats::{Entries, OutputFormat, read_map, write};
 
 use crate::failure::with_hint;
-use crate::http_status::{DENIED, NOT_FOUND, PRECONDITION_FAILED};
+use crate::http_status::{DENIED, PRECONDITION_FAILED};
 use crate::saved_token::parse_name;
 
 pub(super) struct Environment {
@@ -38,15 +38,6 @@ impl Environment {
 
     pub(super) fn map(&self) -> String {
         format!("{}/{}", self.project, self.name)
-    }
-
-    /// Returns `None` if the environment does not exist.
-    pub(super) async fn read(&self, client: &Client) -> anyhow::Result<Option<Entries>> {
-        match client.read_secret(&self.map(), None).await {
-            Ok(secret) => entries_of(&secret).map(Some),
-            Err(error) if error.status() == Some(NOT_FOUND) => Ok(None),
-            Err(error) => Err(with_hint(error).context(self.map())),
-        }
     }
 }
 

@@ -93,7 +93,7 @@ pub(super) async fn list_renames(project: &Project, client: &Client) -> Option<V
     let name = project.name.as_ref().filter(|_| client.has_credentials())?;
     let client = client.clone().reaching_within(Duration::ZERO);
     let project = if FullPath::is_full(name) { name.clone() } else { format!("/{}/{name}", client.mount()) };
-    // This route spends no use of a token, and an older server refuses it before counting one.
+    // This route spends no use of a token.
     let path = format!("admin/renames{project}");
     match tokio::time::timeout(ASK_TIMEOUT, client.request_path(PathVerb::Read, &path, &[], None))
         .await

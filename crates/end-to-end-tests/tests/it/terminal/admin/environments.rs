@@ -69,9 +69,10 @@ async fn four_commands_of_the_guide_set_up_a_team() {
     assert_eq!(ada.ok("run -e staging -- printenv KEY"), "for-staging\n");
     assert_eq!(ada.json("env list --environments"), json!(["dev", "staging"]));
     ada.piped("env set KEY", "changed", 0, "updated wiki/dev");
-    for line in ["run -e prod -- true", "env get KEY -e prod", "env create demo --from prod --yes"] {
+    for line in ["run -e prod -- true", "env get KEY -e prod"] {
         ada.expect(line, 4, "wiki/prod");
     }
+    ada.expect("env create demo --from prod --yes", 4, "only an admin or an owner of wiki");
 
     let job = yaml(&job[job.find("jobs:").unwrap()..]);
     let step = &job["jobs"]["deploy"]["steps"][1];
