@@ -181,8 +181,8 @@ pub(crate) fn check_bare_key(key: &str, line: usize) -> Result<(), ReadError> {
 
 fn stray_start(line: &str) -> Option<&'static str> {
     let line = line.trim_start_matches([' ', '\t']);
-    let fence =
-        line.starts_with("```").then_some("the text is in a Markdown code block; remove the ``` lines");
+    let is_fence = line.starts_with("```") && !line.contains('=');
+    let fence = is_fence.then_some("the text is in a Markdown code block; remove the ``` lines");
     fence.or_else(|| stray_character(line.chars().next()?))
 }
 

@@ -100,7 +100,8 @@ fn reports_all_errors_in_table_order() {
             "VAULT_LOCAL_MASTER_KEY: must decode to 32 bytes, but decodes to 5",
             "VAULT_ALLOWED_IPS: \"10.0.0.300\" is neither an IP address nor a network in CIDR notation",
             "VAULT_BOOTSTRAP_TOKEN: is empty; give it a value or unset it",
-            "VAULT_ROTATION_POLL_SECS: \"soon\" is not a whole number from 1 to 86400",
+            "VAULT_ROTATION_POLL_SECS: \"soon\" is not a whole number from 1 to 86400, or a duration such as \
+             90s or 1h30m in that range",
         ]
     );
 }

@@ -66,7 +66,7 @@ async fn moved_backups_outdate_the_kit_until_it_is_renewed() {
     outcome(
         empty.init(&format!("{old_kit} --dry-run")).envs(later),
         0,
-        "Warning: this backup is 200 days old",
+        "Warning: this backup is about 200 days old",
     );
     let corrected = format!("{old_kit} --allow=127.0.0.1 --backup-to={}", moved.display());
     outcome(&mut empty.init(&corrected), 0, "outdated in VAULT_ALLOWED_IPS, VAULT_BACKUP_DIR.");

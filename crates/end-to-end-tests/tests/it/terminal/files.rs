@@ -56,6 +56,69 @@ async fn accepts_windows_encodings() {
     expect_code(&run(&vault, &["restore", "backup.txt", "--yes"]), 1, "encoded as UTF-16");
 }
 
+/// Each kind of file works as Windows saves it, or is refused with its name and the cause.
+#[tokio::test]
+async fn reads_or_refuses_every_kind_of_file() {
+    let vault = Vault::start(&[]);
+    expect_code(&run_piped(&vault, &["secret", "put", "shop/a", "--field", "A"], "1"), 0, "created");
+    let csv = "name,url,username,password\nshop,,ada,hünter2\n";
+    for (file, text, words) in [
+        ("a.env", "A=hünter2\n", "secret import a.env --into env/NAME --yes"),
+        ("a.csv", csv, "secret import a.csv --from chrome --into csv/NAME --yes"),
+        ("a.txt", "hünter2\n", "secret put text/NAME --value-file a.txt"),
+        ("a.txt", "hünter2\n", "write secret/data/field/NAME A=@a.txt"),
+        ("a.json", "{\"A\": \"hünter2\"}\n", "write secret/data/object/NAME @a.json"),
+        ("a.password", "hünter2-hünter2\n", "user create NAME --password-file a.password"),
+        ("a.hcl", "# hünter2\npath \"a\" {\ncapabilities = [\"read\"]\n}\n", "policy create NAME a.hcl"),
+        ("a.toml", "# hünter2\nlayers = [\"shop/a\"]\n", "run --project a.toml -- printenv A"),
+    ] {
+        let attempt = |name: &str, bytes: &[u8]| {
+            fs::write(vault.home().join(file), bytes).unwrap();
+            run(&vault, &Vec::from_iter(words.replace("NAME", name).split(' ')))
+        };
+        let [utf_8, utf_16] = saved(text);
+        expect_code(&attempt("narrow", &utf_8), 0, "");
+        expect_code(&attempt("wide", &utf_16), 0, "");
+        let windows_1252 = Vec::from_iter(text.chars().map(|letter| u8::try_from(letter).unwrap()));
+        for (bytes, cause) in [(&windows_1252[..], "is not UTF-8"), (&utf_16[2..], "has a NUL character")] {
+            let refused = attempt("refused", bytes);
+            expect_code(&refused, 1, &format!("{file}: {cause}"));
+            assert!(!String::from_utf8_lossy(&refused.stderr).contains("nter2"));
+        }
+    }
+    for name in ["narrow", "wide"] {
+        assert_eq!(read_value(&vault, &format!("text/{name}")).await, "hünter2");
+        for (map, key) in
+            [("env/NAME", "A"), ("csv/NAME/shop", "password"), ("field/NAME", "A"), ("object/NAME", "A")]
+        {
+            let value = run(&vault, &["secret", "get", &map.replace("NAME", name), "--field", key]).stdout;
+            assert_eq!(value, "hünter2".as_bytes(), "{map}");
+        }
+    }
+    let keystore = b"\xff\xfe\0\r\n\xfc\n";
+    expect_code(&run_piped(&vault, &["secret", "put", "keystore", "--binary"], keystore), 0, "created");
+    assert_eq!(run(&vault, &["secret", "get", "keystore"]).stdout, keystore);
+}
+
+#[tokio::test]
+async fn flags_and_the_vault_api_take_the_same_durations() {
+    let vault = Vault::start(&[]);
+    for (text, secs) in
+        [("2w", "1209600"), ("1w2d", "777600"), ("1h30m", "5400"), ("1.5h", "5400"), ("90", "90")]
+    {
+        let user = format!("user{secs}-{}", text.len());
+        expect_code(&run_piped(&vault, &["user", "create", &user, "--ttl", text], "a long password"), 0, "");
+        let path = format!("auth/userpass/users/{user}");
+        expect_code(&run(&vault, &["write", &path, &format!("token_max_ttl={text}")]), 0, "");
+        for field in ["token_ttl", "token_max_ttl"] {
+            assert_eq!(run(&vault, &["read", &path, "--field", field]).stdout, secs.as_bytes(), "{text}");
+        }
+    }
+    for text in ["1mo", "500ms"] {
+        expect_code(&run(&vault, &["user", "create", "ada", "--ttl", text]), 2, "such as 90s");
+    }
+}
+
 #[tokio::test]
 async fn exact_preserves_every_byte() {
     let vault = Vault::start(&[]);

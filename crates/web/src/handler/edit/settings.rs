@@ -1,7 +1,6 @@
 //! A secret's settings in the editor. Settings have no version, so the form carries the values that it was opened with.
 
 use hyperion_vault_app::secrets::DescribedSecret;
-use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::vendor_expiry::{dates, join};
 
 use crate::form::Form;
