@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use anyhow::ensure;
 use clap::{ArgGroup, Args};
-use hyperion_vault_api::audit::{AuditMatches, AuditStatus};
+use hyperion_vault_api::audit::AuditStatus;
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::time::{parse_rfc3339, rfc3339};
 use hyperion_vault_audit_format::gap::LogGap;
@@ -165,7 +165,7 @@ async fn print_matches(
         let query: Vec<_> = own.chain(args.filters.parameters()).collect();
         let page = match &args.scope.project {
             Some(project) => client.project_audit(project, &query).await.map_err(with_upgrade_hint)?,
-            None => search(client, args, &query).await?,
+            None => client.search_audit(&query).await.map_err(with_upgrade_hint)?,
         };
         faults.extend(
             page.unreachable
@@ -196,19 +196,6 @@ async fn print_matches(
         args.lines
     ));
     Ok(false)
-}
-
-async fn search(client: &Client, args: &SearchArgs, query: &[(&str, &str)]) -> anyhow::Result<AuditMatches> {
-    let found = client.search_audit(query).await;
-    if args.rights && found.as_ref().is_err_and(|error| error.status() == Some(400)) {
-        // An older server rejects the parameter even without the other filters.
-        let alone = client.search_audit(&[("rights", "true"), ("limit", "1")]).await;
-        ensure!(
-            !alone.is_err_and(|error| error.status() == Some(400)),
-            "the server is too old to record changes of rights; upgrade it"
-        );
-    }
-    found.map_err(with_upgrade_hint)
 }
 
 /// Describes the records from `since` onwards that are no longer on any node.

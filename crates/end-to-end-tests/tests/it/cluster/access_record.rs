@@ -49,6 +49,10 @@ async fn has_the_reads_of_every_node_even_after_one_is_lost() {
     let lost = cluster.others(&[leader])[0];
     cluster.kill(lost);
     assert_eq!(kept(&cluster).await["partial"], true);
+    let mut listing = std::process::Command::new(hyperion_vault_fixtures::executable::path());
+    listing.env_clear().env("VAULT_ADDR", cluster.url(leader)).env("VAULT_TOKEN", crate::vault::ADMIN);
+    let listed = listing.args(["access", "kept", "ada", "--role", "admin", "--json"]).output().unwrap();
+    crate::terminal::expect_code(&listed, 1, "the list is incomplete");
     let check = cluster.admin(leader, Method::GET, "/v1/admin/access?action=update&name=1&who=ada");
     assert!(expect(check, 200).await.to_string().contains("the access record is incomplete"));
     assert!(gaps(&cluster).await.contains(&format!("node {lost} did not respond")));
