@@ -54,7 +54,9 @@ pub fn shown(variable: &str, value: &str) -> String {
         Some(setting) if setting.is_secret() && setting.name == variable => HIDDEN.to_owned(),
         Some(_) => without_credentials(value),
         // The address of a proxy needs no scheme.
-        None if HARMLESS.contains(&variable) && !value.starts_with('/') => url_without_credentials(value),
+        None if HARMLESS.contains(&variable) && !value.starts_with('/') => {
+            server_url::without_credentials(value)
+        }
         None if HARMLESS.contains(&variable) => value.to_owned(),
         None => HIDDEN.to_owned(),
     }
