@@ -395,12 +395,18 @@ async fn batch_record_is_searchable_by_each_name() {
     assert_eq!(page["records"], json!([]));
 }
 
-/// Sends a batch read and returns the `secrets` field of its audit record.
+/// Sends a batch read and returns the `secrets` field of its audit record, without the random IDs.
 async fn recorded_batch(vault: &Vault, token: &str, names: &[&str], status: u16) -> Value {
     let batch = vault.request(Method::POST, "/v1/batch/secrets").bearer_auth(token);
     let response = batch.json(&json!({"names": names})).send().await.unwrap();
     assert_eq!(response.status(), status);
-    find_record(vault, response.headers()["x-request-id"].to_str().unwrap())["secrets"].clone()
+    let mut secrets =
+        find_record(vault, response.headers()["x-request-id"].to_str().unwrap())["secrets"].clone();
+    for secret in secrets.as_array_mut().into_iter().flatten() {
+        let uid = secret.as_object_mut().unwrap().remove("uid");
+        assert_eq!(uid.is_some(), !secret["version"].is_null(), "{secret}");
+    }
+    secrets
 }
 
 #[tokio::test]

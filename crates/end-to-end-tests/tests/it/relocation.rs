@@ -144,7 +144,12 @@ async fn audits_source_and_destination() {
     assert_eq!(response.status(), 200);
     let record = find_record(&vault, response.headers()["x-request-id"].to_str().unwrap());
     assert_eq!((&record["action"], &record["name"]), (&json!("secret.move"), &json!("a")));
-    assert_eq!(record["secrets"], json!([{"name": "a", "version": null}, {"name": "b", "version": null}]));
+    let old = record["secrets"][0]["uid"].as_str().unwrap();
+    let new = record["uid"].as_str().unwrap();
+    assert_ne!(old, new);
+    let expected =
+        json!([{"name": "a", "version": null, "uid": old}, {"name": "b", "version": null, "uid": new}]);
+    assert_eq!(record["secrets"], expected);
 }
 
 /// Uses the maximum number of versions only with `VAULT_TEST_LONG=1`, because writing 500 MB would slow other tests.

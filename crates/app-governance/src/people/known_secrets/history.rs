@@ -162,7 +162,9 @@ impl SecretHistory {
         let only_rotated_since = later().all(|version| !version.may_be_supplied());
         let has_target = self.secret.target.is_some();
         let is_controlled = match self.metadata(number) {
-            Some(seen) => !seen.may_be_supplied() || (has_target && only_rotated_since),
+            Some(seen) if seen.may_be_supplied() => has_target && only_rotated_since,
+            // A later version may repeat its value, and only a stored one can be compared.
+            Some(seen) => !seen.is_destroyed || only_rotated_since,
             // Without a limit, a supplied version is never pruned in favour of a generated one.
             None => only_rotated_since && (has_target || !self.has_limit),
         };

@@ -94,7 +94,7 @@ async fn offboarding_suspects_the_source_of_a_deleted_copy() {
     put_secret(&vault, "recreated").await;
     post(&vault, "secrets/unrelated/move", json!({"to": "displaced"})).await;
 
-    // This copy keeps the version that she saw, which proves that its current value differs.
+    // This copy has a version of that number, but is not the secret that she saw.
     put_secret(&vault, "old").await;
     assert_eq!(status(&vault, &ada, "secrets/old").await, 200);
     vault.expect(Method::PUT, "/v1/secrets/old", json!({"value": "w"}), 200).await;
@@ -107,7 +107,7 @@ async fn offboarding_suspects_the_source_of_a_deleted_copy() {
     for copy in copies {
         assert_eq!(state(&format!("/secret/sources/{copy}")), Some("unverified"), "{copy}: {report}");
     }
-    assert_eq!(["/secret/old", "/secret/new"].map(state), [Some("missing"), None], "{report}");
+    assert_eq!(["/secret/old", "/secret/new"].map(state), [Some("missing"), Some("unverified")], "{report}");
 }
 
 #[tokio::test]

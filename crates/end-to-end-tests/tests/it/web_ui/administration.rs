@@ -127,5 +127,9 @@ async fn rejected_forms_and_comparisons_hide_nothing() {
     }
     tab.open("/ui/secrets/a?compare=1").await;
     let read = records(&vault).into_iter().rfind(|record| record["name"] == "a").unwrap();
-    assert_eq!(read["secrets"], json!([{"name": "a", "version": 1}, {"name": "a", "version": 2}]));
+    let uid = read["uid"].as_str().unwrap();
+    assert_eq!(
+        read["secrets"],
+        json!([1, 2].map(|version| json!({"name": "a", "version": version, "uid": uid})))
+    );
 }
