@@ -6,6 +6,7 @@ use hyperion_vault_api::client::{Client, ClientConfig, ClientError};
 use hyperion_vault_api::history::{Material, SecretMaterial};
 use hyperion_vault_api::secrets::CreateSecretRequest;
 use hyperion_vault_api::text::SecretText;
+use hyperion_vault_api::written::WrittenVersion;
 use hyperion_vault_core::state::FEATURE_LEVEL;
 use serde_json::Value;
 use tokio::time::Instant;
@@ -36,8 +37,8 @@ fn opaque_value(secret: &SecretMaterial) -> &str {
     value.expose()
 }
 
-async fn create(client: &Client, name: &str) -> Result<(), ClientError> {
-    client.create_secret(&CreateSecretRequest::new(name, &Material::Text(text(name)))).await.map(drop)
+async fn create(client: &Client, name: &str) -> Result<WrittenVersion, ClientError> {
+    client.create_secret(&CreateSecretRequest::new(name, &Material::Text(text(name)))).await
 }
 
 /// The client sends its last `X-Vault-Index`, so the next node returns the writes that the failed node acknowledged.

@@ -172,7 +172,6 @@ async fn stopped(release: &Path, recipient: &str) -> Filled {
     let metrics = opened.admin(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
     let series: Vec<_> = series(&metrics).into_iter().collect();
     fs::write(release.join("metrics.txt"), series.join("\n") + "\n").unwrap();
-    super::run_programs(&opened).await;
     filled
 }
 
