@@ -46,7 +46,7 @@ def test_names_are_bound(by_tls: ByTls, role: str) -> None:
         ({"allowed_common_names": "", "allowed_dns_sans": "*.app.example"}, True),
         ({"allowed_dns_sans": "other.example"}, False),
     ):
-        by_tls(None).post(f"auth/cert/certs/{role}", bound).expect_nothing()
+        by_tls(None).post(f"auth/cert/certs/{role}", bound).expect_done()
         client.post("auth/cert/login", {"name": role}).expect_status(200 if is_taken else 400)
 
 

@@ -165,7 +165,8 @@ def test_a_token_stops_renewing_when_its_group_is_removed(
     login = nobody.post("auth/jwt/login", {"role": role, "jwt": issuer.token(groups=[role])})
     member = root.with_token(token_of(login))
     member.post("auth/token/renew-self").expect_status(200)
-    root.delete(f"auth/jwt/group/{role}").expect_status(changed)
+    deleted = by_target(openbao=404, vault=200, because="the response warns that renewals stop")
+    root.delete(f"auth/jwt/group/{role}").expect_status(deleted)
     member.post("auth/token/renew-self").expect_status(renewed)
 
 

@@ -96,14 +96,15 @@ def test_renewal_needs_a_role_that_still_names_the_account(
     answer = nobody.post("auth/kubernetes/login", {"role": role, "jwt": kubernetes.token("app", "prod")})
     holder = root.with_token(answer.expect_auth(having(client_token=TEXT))["client_token"])
     holder.post("auth/token/renew-self", {}).expect_status(200)
-    root.post(f"auth/kubernetes/role/{role}", {"bound_service_account_names": "other"}).expect_nothing()
+    root.post(f"auth/kubernetes/role/{role}", {"bound_service_account_names": "other"}).expect_done()
     status = by_target(openbao=403, vault=400, because="every refused renewal gets 400 here")
     holder.post("auth/token/renew-self", {}).expect_error(status)
 
 
 def test_a_star_stands_for_all(root: Caller, nobody: Caller, kubernetes: Kubernetes, role: str) -> None:
     bound = {"bound_service_account_names": "*", "bound_service_account_namespaces": "*"}
-    root.post(f"auth/kubernetes/role/{role}", bound).expect_nothing()
+    status = by_target(openbao=204, vault=200, because="a role that admits every pod gets a warning here")
+    root.post(f"auth/kubernetes/role/{role}", bound).expect_status(status)
     nobody.post("auth/kubernetes/login", {"role": role, "jwt": kubernetes.token("any", "where")}).expect_status(200)
 
 

@@ -241,6 +241,6 @@ fn admin_client(url: &str, token: &SecretText) -> anyhow::Result<Client> {
 
 /// Creates a one-time web UI sign-in link. Its fragment is the code of a share that contains the token.
 async fn sign_in_link(url: &str, token: &SecretText) -> anyhow::Result<Zeroizing<String>> {
-    let share = admin_client(url, token)?.share(token, Some(LINK_SECS)).await?;
+    let share = admin_client(url, token)?.share(token, Some(LINK_SECS), None).await?;
     Ok(Zeroizing::new(format!("{url}/ui/sign-in#{}", share.code)))
 }
