@@ -45,6 +45,8 @@ async fn each_read_belongs_to_the_grant_of_its_time() {
     let alan = company.sign_in("alan").await;
     let bea = company.sign_in("bea").await;
     allow_requests(&ada).await;
+    ada.json(&format!("PUT {PROJECTS}/shop {}", json!({"environments": [{"name": "base"}]}))).await;
+    ada.json(&in_shop("layers", &json!({"environments": ["prod"], "add": ["base"]}))).await;
     decide(&ada, &ask(&alan, "one").await, "deny", "no").await;
     decide(&ada, &ask(&alan, "two").await, "approve", "").await;
     alan.expect(READ, 200).await;
@@ -55,8 +57,6 @@ async fn each_read_belongs_to_the_grant_of_its_time() {
     alan.expect("GET /v1/secrets/shared", 200).await;
 
     decide(&ada, &ask(&alan, "longer").await, "approve", "").await;
-    ada.json(&format!("PUT {PROJECTS}/shop {}", json!({"environments": [{"name": "base"}]}))).await;
-    ada.json(&in_shop("layers", &json!({"environments": ["prod"], "add": ["base"]}))).await;
     alan.json(&format!(
         "POST /v1/batch/secrets {}",
         json!({"names": ["shop/dev", "shop/base", "shop/prod"]})
@@ -153,7 +153,7 @@ async fn a_trimmed_log_makes_the_answer_unknown() {
     }
     // Retention would take up to half a minute to do this.
     std::fs::remove_file(company.vault.audit_path().with_added_extension(format!("{:020}", 1))).unwrap();
-    expect_code(&run(&company.vault, &["access", "evidence"]), 1, "unknown: the available logs");
+    expect_code(&run(&company.vault, &["access", "evidence"]), 1, "reads and changes unknown");
     expect_code(
         &run(&company.vault, &["access", "evidence", "--csv"]),
         1,

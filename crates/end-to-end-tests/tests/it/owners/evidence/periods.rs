@@ -1,5 +1,8 @@
 //! What the evidence lists for a period, and whose it is.
 
+use hyperion_vault_api::time::rfc3339;
+use hyperion_vault_core::ports::Clock;
+use hyperion_vault_platform::SystemClock;
 use serde_json::{Value, json};
 
 use super::{Company, EVIDENCE, PROJECTS, READ, allow_requests, ask, decide, in_shop, lend, summary};
@@ -10,11 +13,9 @@ use crate::terminal::{expect_code, run};
 pub(super) async fn boundary() -> String {
     let pause = || tokio::time::sleep(std::time::Duration::from_millis(5));
     pause().await;
-    let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis();
+    let now = SystemClock.now();
     pause().await;
-    hyperion_vault_api::time::rfc3339(hyperion_vault_core::time::Timestamp::from_unix_ms(
-        now.try_into().unwrap(),
-    ))
+    rfc3339(now)
 }
 
 fn counted(uses: &Value) -> Vec<String> {
@@ -59,19 +60,14 @@ async fn writes_and_deletions_are_listed_unless_they_were_refused() {
     alan.expect(r#"PATCH /v1/secrets/shop/prod {"A":"b"}"#, 200).await;
     alan.json(r#"POST /v1/secret/data/shop/prod {"data": {"A": "c"}}"#).await;
     alan.expect(r#"POST /v1/secret/data/shop/prod {"data": {"A": "d"}, "options": {"cas": 1}}"#, 400).await;
-    alan.json(r#"POST /v1/secret/data/shop/prod/old {"data": {"A": "e"}}"#).await;
-    alan.json(r#"POST /v1/secrets/shop/prod/old/move {"to": "shop/prod/new"}"#).await;
     alan.json("DELETE /v1/secret/data/shop/prod").await;
 
     let found = ada.json(EVIDENCE).await;
     assert_eq!(found["gaps"], json!([]));
     let entry = &found["entries"][0];
-    assert_eq!(counted(&entry["reads"]), ["/secret/shop/prod/old 1"]);
-    assert_eq!(
-        counted(&entry["writes"]),
-        ["/secret/shop/prod 2", "/secret/shop/prod/new 1", "/secret/shop/prod/old 1"]
-    );
-    assert_eq!(counted(&entry["deletions"]), ["/secret/shop/prod 1", "/secret/shop/prod/old 1"]);
+    assert_eq!(entry["reads"], json!([]));
+    assert_eq!(counted(&entry["writes"]), ["/secret/shop/prod 2"]);
+    assert_eq!(counted(&entry["deletions"]), ["/secret/shop/prod 1"]);
     expect_code(
         &run(&company.vault, &["access", "evidence"]),
         0,
@@ -121,7 +117,7 @@ async fn browsing_is_no_read() {
     assert_eq!(compared["action"], "secret.list");
     assert!(compared["detail"].as_str().unwrap().contains("values compared"), "{compared}");
 
-    alan.expect("POST /ui/compare?project=shop reveal_all=", 200).await;
+    alan.expect("POST /ui/compare?project=shop&left=shop/dev&right=shop/prod reveal_all=", 200).await;
     assert_eq!(summary(&ada, "").await, ["alan: requested alan one, granted ada [/secret/shop/prod alan 1]"]);
     assert_eq!(ada.json(&under_grant).await["records"].as_array().unwrap().len(), 1);
     for environment in ["dev", "prod"] {

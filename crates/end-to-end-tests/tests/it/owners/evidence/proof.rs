@@ -15,12 +15,18 @@ fn expect_incomplete(company: &Company, cause: &str) {
     }
 }
 
-/// Fills more than one segment with records that concern no grant.
-async fn close_segment(admin: &Caller) {
-    let names = Vec::from_iter((0..256).map(|number| format!("{number:0>200}")));
-    for _ in 0..3 {
+/// Writes records that concern no grant, until the open segment and the next one are closed.
+async fn close_segments(company: &Company, admin: &Caller) {
+    let files = || std::fs::read_dir(company.vault.audit_path().parent().unwrap()).unwrap().count();
+    let wanted = files() + 2;
+    let names = Vec::from_iter((0..256).map(|number| format!("{number:n>200}")));
+    for _ in 0..20 {
         admin.json(&format!("POST /v1/batch/secrets {}", json!({"names": names}))).await;
+        if files() >= wanted {
+            return;
+        }
     }
+    panic!("the log does not rotate");
 }
 
 fn segment_with(company: &Company, text: &str) -> PathBuf {
@@ -38,15 +44,18 @@ async fn a_missing_segment_fails_the_evidence_and_the_export_of_its_period_only(
     let admin = Caller::sign_in(&company.vault, ADMIN).await;
     let ada = company.sign_in("ada").await;
     let alan = company.sign_in("alan").await;
-    close_segment(&admin).await;
+    close_segments(&company, &admin).await;
     ada.json(&in_shop("temporary-access", &lend("person", "alan"))).await;
-    close_segment(&admin).await;
+    close_segments(&company, &admin).await;
     let later = boundary().await;
     alan.expect(READ, 200).await;
 
     let segment = segment_with(&company, "given_temporary");
     let content = std::fs::read(&segment).unwrap();
+    company.vault.terminate();
     std::fs::remove_file(&segment).unwrap();
+    company.vault.resume();
+    let ada = company.sign_in("ada").await;
     let cause = "of node 1 are damaged or were deleted";
     expect_incomplete(&company, cause);
     expect_code(&run(&company.vault, &["audit", "export", "--since", "1h"]), 1, cause);
