@@ -16,6 +16,9 @@ const FOREIGN_LINES: [(&str, &str); 4] = [
 pub(super) fn syntax_error(error: &ScanError, text: &str) -> ReadError {
     let (line, column) = (error.marker().line(), error.marker().col());
     let foreign = (1..=line).zip(text.lines()).find_map(|(number, source)| {
+        if source.contains(":\u{a0}") {
+            return Some((number, stray_character('\u{a0}')?));
+        }
         let (_, cause) = FOREIGN_LINES.iter().find(|(start, _)| source.trim_start().starts_with(start))?;
         // Further up, such a line may be part of a block of text.
         (number + 1 >= line || source.contains("<%") || !source.starts_with(' ')).then_some((number, *cause))

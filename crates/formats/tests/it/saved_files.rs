@@ -90,6 +90,7 @@ fn names_the_place_and_cause_of_everyday_mistakes() {
         (Yaml, "A:\n    B: 1\n  C: hunter2\n", "line 3, column", "indentation"),
         (Yaml, "A:\n\u{a0}\u{a0}B: hunter2\n", "line 2:", "no-break space"),
         (Yaml, "A:\n  \u{a0}B: hunter2\n", "line 2:", "no-break space"),
+        (Yaml, "A:\u{a0}hunter2\nB: 1\n", "line 1:", "no-break space"),
         (Yaml, "A: 1\n\u{feff}B: hunter2\n", "line 2:", "byte-order mark"),
         (Toml, "A = “hunter2”\n", "line 1, column 5:", "curly quotes"),
         (Toml, "A = 1\n\u{feff}B = 'hunter2'\n", "line 2:", "byte-order mark"),
