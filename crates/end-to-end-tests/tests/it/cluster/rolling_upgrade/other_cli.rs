@@ -42,7 +42,7 @@ const STEPS: &[(&str, &str)] = &[
     ("role set reader --allow read:app/map", "updated role"),
     ("token create job --role reader", "hvt_"),
     ("token list", "job"),
-    ("access who app/map", "job"),
+    ("access who-can read app/map", "job"),
     ("init --name shop --yes", "shop/dev"),
     ("env create prod --from dev --yes", "shop/prod"),
     ("run -e prod -- printenv DB_HOST", "db.internal"),
