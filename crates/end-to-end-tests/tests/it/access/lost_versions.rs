@@ -241,8 +241,6 @@ async fn a_version_that_is_still_stored_clears_its_source_even_after_a_restore()
     post(&office.vault, "secret/destroy/copy", json!({"versions": [1]})).await;
     office.show_ada("copy").await;
     restore_whole(&office.vault, &backup(&office.vault).await).await;
-    let ada = log_in(&office.vault, "userpass/login/ada", json!({"password": "first"})).await;
-    get_as(&office.vault, &ada, "secrets/copy").await;
 
     assert_eq!(office.offboard(["source", "copy"]).await, [None, Some("current".to_owned())]);
 }

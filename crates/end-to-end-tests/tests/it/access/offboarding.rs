@@ -199,8 +199,9 @@ async fn a_new_user_of_the_same_name_is_someone_else() {
     let (vault, _) = with_ada().await;
     vault.expect(Method::DELETE, "/v1/auth/userpass/users/ada", Value::Null, 204).await;
     post(&vault, "auth/userpass/users/ada?expected_revision=", json!({"password": "second"})).await;
-    let people = get(&vault, "admin/people").await;
-    let former = texts(&people["subjects"], "/name").into_iter().find(|name| name.contains('~')).unwrap();
+    let aliases = get(&vault, "identity/entity-alias/id?list=true").await["data"]["key_info"].take();
+    let mut names = aliases.as_object().unwrap().values().map(|alias| alias["name"].as_str().unwrap());
+    let former = names.find(|name| name.contains('~')).unwrap();
     let report = post(&vault, "admin/people/offboard", json!({"name": former})).await;
     assert_eq!(report["exposure"]["result"], "settled", "{report}");
 }
