@@ -62,7 +62,8 @@ fn sign_in(browser: &mut Browser, vault: &Vault, token: &str) {
     browser.eval("document.querySelector('[name=with][value=token]').click()");
     browser.fill("#token", token);
     browser.press("Enter");
-    browser.wait_for("location.pathname === '/ui/secrets/'");
+    // Someone who has a project starts at the list of projects.
+    browser.wait_for("['/ui/secrets/', '/ui/compare'].includes(location.pathname)");
 }
 
 fn assert_accessible(browser: &mut Browser) {

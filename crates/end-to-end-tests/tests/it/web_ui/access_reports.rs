@@ -154,7 +154,7 @@ async fn offboarding_lists_the_destinations_that_they_added() {
     admin.shows("/admin/notifications/hers").lacks("notifications/ours");
     let strict = || command(&vault, &["user", "offboard", "eve", "--yes", "--strict"]).output().unwrap();
     assert_eq!(strict().status.code(), Some(1));
-    run(&vault, "user confirm eve /admin/notifications/hers --yes");
+    run(&vault, "user confirm eve /admin/notifications/hers project:/secret/shop --yes");
     assert_eq!(strict().status.code(), Some(0), "{:?}", strict());
 }
 
