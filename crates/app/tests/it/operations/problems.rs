@@ -126,7 +126,7 @@ async fn peer_without_a_report_is_not_taken_for_healthy() {
     let ids: Vec<_> = list.problems.iter().map(Problem::id).collect();
     assert_eq!(ids, ["node_unreachable:node:node 3", "kms_unusable:node:node 2", "not_checked:node:node 2"]);
     assert!(list.problems[0].render().cause.contains("cannot tolerate another node failure"));
-    assert_eq!(list.problems[2].fix, "Upgrade the node.");
+    assert_eq!(list.problems[2].fix, "Check the node's log and its load.");
     // Regression: a wrong setting counted as corrected while its node was down.
     assert!(!list.has_ended("settings_differ:setting:VAULT_READ_AUTH"));
     assert!(

@@ -26,6 +26,7 @@ use hyperion_vault_audit::{AuditConfig, AuditContext, AuditLog};
 use hyperion_vault_core::name::{SecretName, TokenName};
 use hyperion_vault_core::policy::{Action, Principal, Role, SecretPermit, permit_tokenless_read};
 use hyperion_vault_core::secret::{SealedVersion, Secret, SecretFormat, SecretKind, Version, VersionNumber};
+use hyperion_vault_core::state::FEATURE_LEVEL;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_crypto::{Plaintext, SecretPayload};
@@ -66,7 +67,7 @@ impl TestEnv {
     async fn filled() -> TestEnv {
         let dir = TempDir::new().unwrap();
         let audit = Arc::new(open(&AuditConfig::at(log_path(dir.path()))));
-        let disk = Arc::new(Disk::default());
+        let disk = Arc::new(Disk::at_level(FEATURE_LEVEL));
         disk.enable_snapshots();
         let entropy = Arc::new(TestEntropy);
         // Enable the cache to check that cached keys do not bypass tamper detection.

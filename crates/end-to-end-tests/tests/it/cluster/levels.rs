@@ -12,12 +12,12 @@ use crate::vault::expect;
 const FEATURE_LEVEL_OVERRIDE: &str = "HYPERION_VAULT_PRETEND_FEATURE_LEVEL";
 
 impl Cluster {
-    /// Starts two of the three nodes of a new cluster, and waits until both accept the admin's token.
-    async fn start_without_third() -> Cluster {
-        let mut cluster = Cluster::prepare(3);
-        (1..=2).for_each(|id| cluster.spawn(id));
-        for id in 1..=2 {
-            let is_known = async || cluster.status(id).await.filter(|status| status.members().len() == 3);
+    /// Starts three of the four nodes of a new cluster, and waits until they accept the admin's token.
+    async fn start_without_fourth() -> Cluster {
+        let mut cluster = Cluster::prepare(4);
+        (1..=3).for_each(|id| cluster.spawn(id));
+        for id in 1..=3 {
+            let is_known = async || cluster.status(id).await.filter(|status| status.members().len() == 4);
             until("the cluster has formed", is_known).await;
         }
         cluster
@@ -46,28 +46,28 @@ impl Cluster {
 /// Takes over 5 s, because a new cluster first waits for its last node, which then starts three times.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn oldest_member_limits_feature_level() {
-    let mut cluster = Cluster::start_without_third().await;
-    cluster.expect_awaited("node 3 does not respond").await;
+    let mut cluster = Cluster::start_without_fourth().await;
+    cluster.expect_awaited("node 4 does not respond").await;
     assert!(!cluster.is_ready(1).await);
 
-    cluster.set(3, FEATURE_LEVEL_OVERRIDE, &(FEATURE_FLOOR - 1).to_string());
-    cluster.start_node(3).await;
-    cluster.expect_awaited("node 3 runs an older release").await;
+    cluster.set(4, FEATURE_LEVEL_OVERRIDE, &(FEATURE_FLOOR - 1).to_string());
+    cluster.start_node(4).await;
+    cluster.expect_awaited("node 4 runs an older release").await;
     // A rolling upgrade goes on to the next node.
     cluster.wait_ready(1).await;
 
-    cluster.restart_at(3, FEATURE_FLOOR).await;
+    cluster.restart_at(4, FEATURE_FLOOR).await;
     let written = create_many(&cluster.client(), "at-floor", 6, 3, 0).await;
-    cluster.restart_at(3, FEATURE_LEVEL).await;
+    cluster.restart_at(4, FEATURE_LEVEL).await;
     let written = written.merge(create_many(&cluster.client(), "newest", 6, 3, 0).await);
     cluster.expect_equal_state(&written).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_cluster_serves_once_a_node_that_never_started_is_removed() {
-    let cluster = Cluster::start_without_third().await;
-    cluster.expect_awaited("`hyperion-vault cluster remove 3`").await;
-    let removed = cluster.admin(2, Method::DELETE, "/v1/admin/cluster/nodes/3").send().await.unwrap();
+    let cluster = Cluster::start_without_fourth().await;
+    cluster.expect_awaited("`hyperion-vault cluster remove 4`").await;
+    let removed = cluster.admin(2, Method::DELETE, "/v1/admin/cluster/nodes/4").send().await.unwrap();
     assert_eq!(removed.status(), 204);
     let secret = json!({"name": "early", "kind": "manual", "value": "x"});
     expect(cluster.admin(2, Method::POST, "/v1/secrets").json(&secret), 201).await;

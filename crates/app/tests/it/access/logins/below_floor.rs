@@ -5,7 +5,7 @@ use hyperion_vault_core::state::table::meta::Cluster;
 
 use super::*;
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn only_an_admin_logs_in_and_nothing_else_changes() {
     let fixture = Fixture::new().await;
     let mounted = fixture.enable("people", AuthMethod::UserPass);

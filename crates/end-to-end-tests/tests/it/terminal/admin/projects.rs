@@ -57,12 +57,12 @@ async fn an_owner_gives_and_ends_access() {
 }
 
 #[test]
-fn a_folder_inside_a_project_still_gets_environments_and_roles() {
+fn a_folder_inside_a_project_gets_no_environments() {
     let vault = start();
     let cli = Cli::admin(&vault);
     cli.ok("project create team -e dev");
-    cli.expect("env create prod --in team/wiki --yes", 0, "created role team-wiki-prod");
-    cli.expect("project show team/wiki", 3, "no such project");
+    cli.expect("env create prod --in team/wiki --yes", 1, "overlaps the project");
+    assert_eq!(cli.json("secret list team/wiki/"), serde_json::json!([]));
 }
 
 #[test]
