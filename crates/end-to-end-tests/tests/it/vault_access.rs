@@ -55,8 +55,19 @@ impl Api {
         self.send(token, "POST", path, body, status).await
     }
 
+    /// Makes a write that may warn only about its effect on other records and tokens, which has tests of its own.
     async fn set(&self, path: &str, body: Value) {
-        self.post(ADMIN, path, body, 204).await;
+        const EFFECTS: [&str; 5] =
+            ["stops the renewal", "null removed", "a claim with a slash", "applies at once", "inherits what"];
+        let request = self.0.request(Method::POST, &format!("/v1/{path}")).header("x-vault-token", ADMIN);
+        let request = if body.is_null() { request } else { request.json(&body) };
+        let response = request.send().await.unwrap();
+        let status = response.status();
+        let reply: Value = response.json().await.unwrap_or_default();
+        let warnings = reply["warnings"].as_array().map_or(&[][..], Vec::as_slice);
+        assert_eq!(status, if warnings.is_empty() { 204 } else { 200 }, "{path}: {reply}");
+        let is_effect = |warning: &Value| EFFECTS.iter().any(|effect| warning.to_string().contains(effect));
+        assert!(reply["data"].is_null() && warnings.iter().all(is_effect), "{path}: {reply}");
     }
 
     /// Returns the `auth` object of a token creation, login or renewal.

@@ -66,7 +66,7 @@ async fn null_keeps_the_policies_that_deny_or_narrow() {
     api.set(&entity, json!({"policies": "shop"})).await;
 
     let reply = api.post(ADMIN, ROLE, json!({"token_policies": null}), 200).await;
-    assert!(reply["warnings"][0].as_str().unwrap().contains(": no-prod, read-only."), "{reply}");
+    assert!(reply["warnings"].to_string().contains(": no-prod, read-only."), "{reply}");
     let login = api.log_in_as_shop().await;
     for (name, status) in [("shop/dev", 200), ("shop/prod", 403), ("shop/staging", 403), ("other", 403)] {
         api.post(token(&login), &format!("secret/data/{name}"), json!({"data": {"a": "b"}}), status).await;
