@@ -9,7 +9,7 @@ use super::change::{ChangeOptions, report_new_warnings};
 use super::parse_environment;
 use super::temporary::optional_section;
 use crate::duration::{format_secs, parse_secs};
-use crate::failure::with_hint;
+use crate::failure::with_upgrade_hint;
 use crate::output::{self, or_dash, table};
 
 /// Let people ask for temporary access to an environment, or show who may.
@@ -63,7 +63,7 @@ impl RequestsArgs {
         }
         change.environment = self.environment.clone().unwrap_or_default();
         change.dry_run = self.options.dry_run;
-        let made = client.set_request_rule(&self.name, &change).await.map_err(with_hint)?;
+        let made = client.set_request_rule(&self.name, &change).await.map_err(with_upgrade_hint)?;
         report_new_warnings(&made, &[]);
         self.options.print(&made)?;
         // Settings from before requests were turned off apply again, so show all of them.
@@ -86,7 +86,7 @@ impl RequestsArgs {
     }
 
     async fn show(&self, client: &Client) -> anyhow::Result<()> {
-        let rules = self.selected(client.request_rules(&self.name).await.map_err(with_hint)?);
+        let rules = self.selected(client.request_rules(&self.name).await.map_err(with_upgrade_hint)?);
         if let Some(name) = self.environment.as_ref().filter(|_| rules.is_empty()) {
             bail!("{name} is not an environment of this project, or you can neither ask for it nor decide");
         }

@@ -11,7 +11,7 @@ use hyperion_vault_api::access_requests::{EndAccessRequest, NewAccessRequest, Re
 use hyperion_vault_api::client::Client;
 
 use crate::duration::parse_secs;
-use crate::failure::with_hint;
+use crate::failure::with_upgrade_hint;
 use crate::output::{self, Format};
 use crate::project::parse_environment;
 use crate::project::temporary::summary;
@@ -147,7 +147,7 @@ impl RequestCommand {
             RequestCommand::Withdraw(it) => (it, client.withdraw_request(&it.id, &it.body()).await),
             RequestCommand::Acknowledge(it) => (it, client.acknowledge_request(&it.id, &it.body()).await),
         };
-        output::print(&decision.format, &decided.map_err(with_hint)?, text::describe)?;
+        output::print(&decision.format, &decided.map_err(with_upgrade_hint)?, text::describe)?;
         Ok(ExitCode::SUCCESS)
     }
 }
@@ -159,7 +159,7 @@ impl Ask {
         if self.write.is_some() { "write" } else { "read" }.clone_into(&mut body.level);
         body.duration_secs = self.duration;
         body.reason.clone_from(&self.reason);
-        let request = client.request_access(&self.name, &body).await.map_err(with_hint)?;
+        let request = client.request_access(&self.name, &body).await.map_err(with_upgrade_hint)?;
         if self.wait {
             return wait::for_decision(client, request, &self.format).await;
         }
@@ -171,10 +171,12 @@ impl Ask {
 impl List {
     async fn run(&self, client: &Client) -> anyhow::Result<()> {
         let listed = client.access_requests(self.project.as_deref(), self.all).await;
-        output::print(&self.format, &listed.map_err(with_hint)?, |requests| match requests.as_slice() {
-            [] if self.all => "no requests".to_owned(),
-            [] => "no open requests; --all includes the finished ones".to_owned(),
-            _ => Vec::from_iter(requests.iter().map(text::describe)).join("\n\n"),
+        output::print(&self.format, &listed.map_err(with_upgrade_hint)?, |requests| {
+            match requests.as_slice() {
+                [] if self.all => "no requests".to_owned(),
+                [] => "no open requests; --all includes the finished ones".to_owned(),
+                _ => Vec::from_iter(requests.iter().map(text::describe)).join("\n\n"),
+            }
         })
     }
 }
@@ -192,7 +194,7 @@ impl End {
         let mut body = EndAccessRequest::default();
         body.environment.clone_from(&self.environment);
         body.reason = self.reason.clone().unwrap_or_default();
-        let ended = client.end_own_access(&self.name, &body).await.map_err(with_hint)?;
+        let ended = client.end_own_access(&self.name, &body).await.map_err(with_upgrade_hint)?;
         output::print(&self.format, &ended, |ended| match ended.is_empty() {
             true => "you have no temporary grant of your own there, so nothing was ended".to_owned(),
             false => Vec::from_iter(ended.iter().map(|grant| summary(&self.name, grant))).join("\n"),
