@@ -105,6 +105,10 @@ impl Fixture {
     async fn new() -> Fixture {
         let env = TestEnv::new();
         let node = env.started().await;
+        Fixture::on(env, node)
+    }
+
+    fn on(env: TestEnv, node: Node) -> Fixture {
         let kubernetes = Arc::new(FakeKubernetes::default());
         let settings = Arc::new(ClusterSettings::new(Arc::clone(&node.replica), Arc::clone(&node.grants)));
         let envelopes = Arc::new(Envelopes::new(Arc::clone(&env.kms) as Arc<_>, Arc::new(TestEntropy)));

@@ -18,6 +18,10 @@ async fn only_an_admin_logs_in_and_nothing_else_changes() {
     let mut rows = fixture.env.disk.rows();
     edit(&mut rows, b"\x01cluster", |cluster: &mut Cluster| cluster.feature_level = FEATURE_FLOOR - 1);
     fixture.env.disk.overwrite(rows);
+    // A running node remembers the highest level that it has seen.
+    let restarted = fixture.env.node();
+    restarted.bootstrap().run().await.unwrap();
+    let fixture = Fixture::on(fixture.env, restarted);
     let identities = || {
         let mut rows = fixture.env.disk.rows();
         rows.retain(|key, _| key[0] == Tag::Identities as u8);

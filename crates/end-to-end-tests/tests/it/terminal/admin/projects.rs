@@ -126,11 +126,9 @@ fn imports_and_the_maps_of_other_users_are_adopted_in_place() {
     cli.piped("env set KEY --in shop -e stg", "three", 3, "secret put shop/stg/NAME");
 
     cli.ok("role create maker --allow *:shop/*");
-    token(&cli, "maker --role maker").expect(
-        "env create qa --in shop --from prd --yes",
-        0,
-        "project create /secret/shop",
-    );
+    let maker = token(&cli, "maker --role maker");
+    maker.expect("env create qa --in shop --from prd --yes", 4, "only an admin or an owner of shop");
+    maker.piped("secret import - --into shop/qa --yes", r#"{"KEY": "four"}"#, 0, "imported");
     cli.expect("project create /secret/shop", 0, "shop-qa");
     let secrets = cli.json("secret list");
     let versions =
