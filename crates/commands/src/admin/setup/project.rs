@@ -68,6 +68,8 @@ pub(super) fn add_login(
             return Err(UsageError(format!("--{} cannot be used with --in: {reason}", flag(question))).into());
         }
     }
+    // An empty answer selects the default, so it must not affect the login's name.
+    answers.retain(|_, answer| !answer.is_empty());
     let provider = flags.provider.name().to_owned();
     let mut request = ProjectLoginRequest { name: String::new(), environment, level, provider, answers };
     request.name = flags.given.get(LOGIN_ROLE.key).cloned().unwrap_or_else(|| default_name(&request));
