@@ -134,8 +134,9 @@ pub struct AccessRequest {
     /// Whether it is the caller's own, which they can withdraw while it is pending.
     pub own: bool,
     pub can_approve: bool,
-    /// Whether the caller can deny a pending request, or end the grant of a granted one.
     pub can_deny: bool,
+    /// Whether the caller can end its running grant, by denying the request.
+    pub can_end: bool,
     pub can_acknowledge: bool,
 }
 

@@ -141,6 +141,7 @@ fn wire(listed: ListedRequest) -> AccessRequest {
     request.own = listed.is_own;
     request.can_approve = listed.can_approve;
     request.can_deny = listed.can_deny;
+    request.can_end = listed.can_end;
     request.can_acknowledge = listed.can_acknowledge;
     request
 }

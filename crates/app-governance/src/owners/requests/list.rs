@@ -48,6 +48,7 @@ pub struct ListedRequest {
     pub is_own: bool,
     pub can_approve: bool,
     pub can_deny: bool,
+    pub can_end: bool,
     pub can_acknowledge: bool,
 }
 
@@ -238,7 +239,8 @@ impl RequestContext<'_> {
             can_approve,
             obstacle,
             is_own: self.is_own(case),
-            can_deny: (state == RequestState::Pending || is_active) && may_decide,
+            can_deny: state == RequestState::Pending && may_decide,
+            can_end: is_active && may_decide,
             can_acknowledge,
         })
     }

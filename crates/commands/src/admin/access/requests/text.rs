@@ -68,7 +68,7 @@ fn next_step(request: &AccessRequest) -> Option<String> {
         Some(format!("`{}`, or `access deny` with a --reason", command("access approve")))
     } else if request.can_acknowledge {
         Some(format!("`{}`", command("access acknowledge")))
-    } else if request.can_deny && request.active {
+    } else if request.can_end {
         Some(format!("to end it early, `{}` with a --reason", command("access deny")))
     } else {
         None

@@ -153,9 +153,9 @@ fn add_forms(page: &mut AdminPage, request: &ListedRequest) {
             ("approve", "Approve"),
         );
     }
-    if request.can_deny {
+    if request.can_deny || request.can_end {
         let (label, button) =
-            if request.is_active { ("Reason to end it", "End access") } else { ("Reason to deny", "Deny") };
+            if request.can_end { ("Reason to end it", "End access") } else { ("Reason to deny", "Deny") };
         let reason = Input::text("reason", label, "").hint("The requester will see it.");
         page.add_form("", vec![reason], ("deny", button));
     }
