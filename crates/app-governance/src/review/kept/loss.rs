@@ -18,7 +18,7 @@ use hyperion_vault_core::time::Timestamp;
 
 use crate::projects::roles::invalid_rule;
 use crate::review::reasons::alone;
-use crate::review::routes::{RouteAccess, Source, Sources, routes};
+use crate::review::routes::RouteAccess;
 use crate::review::subject::Rights;
 use crate::review::{AccessReview, Grant, Subject};
 
@@ -177,8 +177,11 @@ impl AccessReview {
         let mut loss = Loss { grants: grants.clone(), groups: groups.to_vec(), ..Loss::default() };
         grants.extend(groups.iter().flat_map(Subject::grants));
         let projects = self.projects()?;
-        for route in routes(&Vec::from_iter(groups), Sources::in_projects(&projects)) {
-            if let Source::OnCall(_, environment, _) = route.source {
+        // A group has no route through itself, although its members are on call through it.
+        for environment in projects.iter().flat_map(|project| &project.environments) {
+            let rule = environment.request_rule();
+            let mut records = groups.iter().flat_map(Subject::identities);
+            if rule.is_on && records.any(|group| Some(group.id) == rule.on_call) {
                 grants.push(Grant::Role(environment.write_role.clone()));
             }
         }

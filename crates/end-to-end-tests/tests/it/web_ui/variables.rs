@@ -304,6 +304,7 @@ async fn owner_adds_a_shared_layer_and_loses_it() {
 
     ada.open(&format!("{MANAGE}&show=access")).await.shows("layer of shop/dev");
     let bobs = ada.html.split("<tr").find(|row| row.contains("bob")).unwrap();
+    let bobs = bobs.split_once("</tr>").unwrap().0;
     assert!(bobs.contains("read base") && bobs.contains("write dev") && !bobs.contains("prod"), "{bobs}");
 
     let withdraw = link(&admin, "do=withdraw");
