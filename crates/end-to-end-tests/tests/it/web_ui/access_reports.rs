@@ -177,5 +177,5 @@ async fn messages_are_whole_and_show_commands_as_code() {
     browser.click("Review or end");
     browser.fill("[name=reason]", "done");
     browser.double_click("End access");
-    browser.wait_for_text("Temporary access of userpass/bob ended");
+    browser.wait_for_text("userpass/bob has read access to dev with no end");
 }
