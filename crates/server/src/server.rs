@@ -201,7 +201,6 @@ impl Server {
     /// # Errors
     /// Fails if a component cannot start. Nothing is left running.
     pub fn start(settings: Settings, on_fault: OnFault) -> BoxFuture<'static, Result<Server, StartError>> {
-        let entropy: Arc<dyn Entropy> = Arc::new(hyperion_vault_platform::OsEntropy);
         let engines = engines::configured(Some(&settings));
         Server::start_with_engines(settings, engines, on_fault)
     }

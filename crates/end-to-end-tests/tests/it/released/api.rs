@@ -310,7 +310,10 @@ fn detects_breaking_changes_and_allows_additions() {
         |name: &'static str| move |value: &mut Value| drop(value.as_object_mut().unwrap().remove(name));
     let text = |value: &mut Value| *value = json!({"type": "string"});
     for (broken, expected) in [
-        (broken_by("/paths", remove("/v1/secrets/{name}/verify")), "POST /v1/secrets/{}/verify was removed"),
+        (
+            broken_by("/paths", remove("/v1/secrets/{name}/verify")),
+            "POST /v1/secrets/NAME/verify was removed",
+        ),
         (broken_by(&format!("{schema}/properties"), remove("target")), "POST /v1/secrets.target was removed"),
         (
             broken_by(&format!("{schema}/required"), |required| {
