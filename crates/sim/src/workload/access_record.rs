@@ -83,8 +83,8 @@ impl Readers {
             let reader = Reader::Token(name.clone());
             let readers = recorded.readers(&path, Timestamp::EPOCH).map_err(|error| error.to_string())?;
             let seen = recorded.disclosures(&reader).map_err(|error| error.to_string())?;
-            let what = Disclosed::Secret(path);
-            if readers.iter().all(|one| one.reader != reader) || seen.iter().all(|one| one.what != what) {
+            let is_read = |what: &Disclosed| matches!(what, Disclosed::Secret(at, _) if *at == path);
+            if readers.iter().all(|one| one.reader != reader) || !seen.iter().any(|one| is_read(&one.what)) {
                 return Err(format!(
                     "the access record lacks the read of {secret} by {name} at node {node}, and has no gap"
                 ));

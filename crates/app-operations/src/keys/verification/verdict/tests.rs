@@ -44,7 +44,7 @@ fn use_of_a_version_also_protects_later_ones() {
 
 #[test]
 fn nothing_is_safe_with_a_blocker() {
-    let changes: [(Change, &str); 10] = [
+    let changes: [(Change, &str); 9] = [
         (|node, _| node.is_done = false, "node 2 is not verified"),
         (|node, _| node.problems.push(String::new()), "node 2 is not verified"),
         (|node, _| node.id.index += 1, "node 1 is not verified"),
