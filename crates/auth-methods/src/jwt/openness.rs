@@ -34,21 +34,22 @@ const COMMON_GLOBS: [&str; 5] = ["*", "*/*", "*@*", "project_path:*", "repo:*"];
 
 /// Refuses a role that would let strangers in.
 pub(super) fn check(name: &str, role: &JwtRole, config: &JwtConfig) -> Result<(), AuthError> {
-    let relies_on_groups =
-        role.is_interactive && role.groups_claim.is_some() && !token_fields::grants_rights(&role.token);
-    // An audience states that the issuer restricts who may use the client, as for an internal Google app. A CI job
-    // chooses its own, but earlier releases accept such a role, so it is only listed as a problem.
-    let relies_on_client = !role.bound_audiences.is_empty() && role.bound_claims.is_empty();
-    match public_issuer(config) {
-        Some(issuer) if !(is_restricted(role) || relies_on_groups || relies_on_client) => {
-            let alternative = if role.is_interactive { INTERNAL_CLIENT } else { "" };
-            Err(AuthError::Invalid(format!(
-                "the role {name} would admit anyone with an account at {issuer}; give it bound_claims or \
-                 bound_subject{alternative}"
-            )))
-        }
-        _ => Ok(()),
+    let Some(issuer) = public_issuer(config) else { return Ok(()) };
+    let has_audience = !role.bound_audiences.is_empty();
+    let relies_on_groups = (role.is_interactive || has_audience)
+        && role.groups_claim.is_some()
+        && !token_fields::grants_rights(&role.token);
+    // Only Google can restrict a client to one organization. A CI job or service account chooses its own audience.
+    let can_rely_on_client = role.is_interactive && issuer.contains("google");
+    let relies_on_client = can_rely_on_client && has_audience && role.bound_claims.is_empty();
+    if is_restricted(role) || relies_on_groups || relies_on_client {
+        return Ok(());
     }
+    let alternative = if can_rely_on_client { INTERNAL_CLIENT } else { "" };
+    Err(AuthError::Invalid(format!(
+        "the role {name} would admit anyone with an account at {issuer}; give it bound_claims or \
+         bound_subject{alternative}"
+    )))
 }
 
 /// Implements [`Declaration::risk`](hyperion_vault_auth::Declaration::risk).

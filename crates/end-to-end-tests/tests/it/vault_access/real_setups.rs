@@ -45,6 +45,17 @@ async fn unbound_role_is_refused_only_at_a_public_issuer() {
     }
     api.set(ROLE, globs(json!({"ref": "*", "project_id": "7"}))).await;
     api.warns(ROLE, json!({"allowed_redirect_uris": "http://vault.example/"}), "without HTTPS").await;
+
+    let by_audience = |kind| {
+        json!({"role_type": kind, "user_claim": "sub", "token_policies": "shop", "bound_audiences": "vault",
+            "allowed_redirect_uris": "http://localhost:8250/oidc/callback"})
+    };
+    for kind in ["jwt", "oidc"] {
+        api.refuses("auth/oidc/role/other", by_audience(kind), "anyone with an account at gitlab.com").await;
+    }
+    api.set(CONFIG, config("bound_issuer", "https://accounts.google.com")).await;
+    api.refuses("auth/oidc/role/other", by_audience("jwt"), "anyone with an account").await;
+    api.warns("auth/oidc/role/other", by_audience("oidc"), "every account").await;
 }
 
 #[tokio::test]
