@@ -162,8 +162,8 @@ fn list_rule(
     })
 }
 
-/// Returns each environment and layer whose rules conflict, as their IDs and rules, with the reason to refuse them.
-fn conflicts(all: &[Project]) -> impl Iterator<Item = ([(EnvironmentId, &RequestRule); 2], String)> {
+/// Returns the IDs of each environment and layer whose rules conflict, with the reason to refuse them.
+fn conflicts(all: &[Project]) -> impl Iterator<Item = ([EnvironmentId; 2], String)> {
     let environments =
         all.iter().flat_map(|project| project.environments.iter().map(move |it| (project, it)));
     environments.filter(|(_, own)| own.request_rule().is_on).flat_map(move |(project, own)| {
@@ -174,7 +174,7 @@ fn conflicts(all: &[Project]) -> impl Iterator<Item = ([(EnvironmentId, &Request
                  make the rules match, turn requests off for one of them, or do without the layer",
                 project.folder, own.name, source.folder, layer.name
             );
-            Some(([(project.id_of(own), own.request_rule()), (source.id_of(layer), layer.request_rule())], message))
+            Some(([project.id_of(own), source.id_of(layer)], message))
         })
     })
 }
@@ -230,20 +230,20 @@ impl Planner<'_, '_> {
     /// Refuses any change after which a request could give access that nobody agreed to, or that nobody hears of. What
     /// the change leaves as it was does not count, so that it stands in the way of nothing else.
     pub(super) fn check_requests(&self, before: Option<&Project>, after: &Project) -> Result<(), AppError> {
-        if !after.has_request_rules() {
+        if !after.has_request_rules() && !after.has_layers() {
             return Ok(());
         }
         let all_before = self.projects.all(self.view)?;
-        let is_other = |other: &&Project| other.id != after.id && other.has_request_rules();
-        let with_rules = Vec::from_iter(all_before.iter().filter(is_other).chain([after]).cloned());
-        let known = Vec::from_iter(conflicts(&all_before).map(|(rules, _)| rules));
-        if let Some((_, message)) = conflicts(&with_rules).find(|(rules, _)| !known.contains(rules)) {
+        let all_after =
+            Vec::from_iter(all_before.iter().filter(|it| it.id != after.id).chain([after]).cloned());
+        let known = Vec::from_iter(conflicts(&all_before).map(|(ids, _)| ids));
+        if let Some((_, message)) = conflicts(&all_after).find(|(ids, _)| !known.contains(ids)) {
             return Err(AppError::Conflict(message));
         }
         for environment in &after.environments {
-            let old = before.and_then(|it| Some((it, it.environment_with(after.id_of(environment))?)));
+            let old = before.and_then(|it| it.environment_with(after.id_of(environment)));
             let rule = environment.request_rule();
-            let old_rule = old.map_or(&RequestRule::OFF, |(_, old)| old.request_rule());
+            let old_rule = old.map_or(&RequestRule::OFF, Environment::request_rule);
             let is_new = !old_rule.is_on || old_rule.on_call != rule.on_call;
             if rule.allows_emergencies()
                 && is_new
@@ -255,12 +255,16 @@ impl Planner<'_, '_> {
                     after.folder, environment.name
                 )));
             }
-            let Some((before, old)) = old else { continue };
-            let old_layers = before.layer_ids(old, &all_before);
-            let mut added = after.layer_ids(environment, &all_before);
-            added.retain(|layer| !old_layers.contains(layer));
-            for layer in added.into_iter().filter(|_| old.requests.is_some()) {
-                self.check_running_grants(before.id_of(old), old.name.as_str(), layer)?;
+        }
+        // Sharing or undeleting an environment can also give another project a layer that it still lists.
+        for project in all_after.iter().filter(|it| it.has_request_rules()) {
+            let Some(before) = all_before.iter().find(|it| it.id == project.id) else { continue };
+            for old in before.environments.iter().filter(|it| it.requests.is_some()) {
+                let Some(new) = project.environment_with(before.id_of(old)) else { continue };
+                let had = before.layer_ids(old, &all_before);
+                for layer in project.layer_ids(new, &all_after).into_iter().filter(|it| !had.contains(it)) {
+                    self.check_running_grants(before, old, layer)?;
+                }
             }
         }
         Ok(())
@@ -269,12 +273,12 @@ impl Planner<'_, '_> {
     /// Refuses a new layer that a running grant would open, although its request did not cover it.
     fn check_running_grants(
         &self,
-        id: EnvironmentId,
-        name: &str,
+        project: &Project,
+        environment: &Environment,
         layer: EnvironmentId,
     ) -> Result<(), AppError> {
         let Assignments { reader, now, .. } = self.assignments()?;
-        let rewinds = timeline::rewound(&**self.view)?.count;
+        let (id, rewinds) = (project.id_of(environment), timeline::rewound(&**self.view)?.count);
         for stored in scan_identities(&AsStored(&**self.view), IdentityKind::Entity) {
             let stored = stored?.identity;
             if stored.requests.is_none() {
@@ -292,10 +296,13 @@ impl Planner<'_, '_> {
                 let Some(grant) = holder.grant_of(request).filter(|it| it.is_running(now, rewinds)) else {
                     continue;
                 };
+                let is_visible = self.permit.is_admin() || project.folder == *self.permit.folder();
                 return Err(AppError::Conflict(format!(
-                    "{} has access to {name} until {} through a request that does not cover the new layer; wait, or \
-                     first end that access with `project grant --end`",
-                    request.asked.by,
+                    "{} has access to {}/{} until {} through a request that does not cover the new layer; wait, or \
+                     have an owner of that project end it with `project grant --end`",
+                    if is_visible { request.asked.by.as_str() } else { "someone" },
+                    project.folder,
+                    environment.name,
                     rfc3339(grant.ends_at)
                 )));
             }

@@ -305,7 +305,8 @@ impl<'a> Survey<'a> {
             });
         }
         match route.source {
-            Source::Group { .. } => Some(route.describe()),
+            Source::Group { .. } if self.sees_all => Some(route.describe()),
+            Source::Group { membership, .. } => Some(format!("the group {}", membership.giver.name)),
             _ if !is_own(route) => Some("a login role or group mapping".to_owned()),
             Source::Tokens(_) => Some("an earlier login".to_owned()),
             Source::Temporary(_) => Some("temporary access".to_owned()),

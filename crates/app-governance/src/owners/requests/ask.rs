@@ -66,6 +66,20 @@ impl RequestContext<'_> {
         if !is_emergency && person.is_on_call(environment.request_rule()) {
             notices.push("no destination can be told of an emergency, so this needs approval".to_owned());
         }
+        // Stored rules can conflict, although no change may make them.
+        for (_, layer) in project.layers_in_force(environment, &self.projects) {
+            let rule = layer.request_rule();
+            let could_take_layer =
+                is_emergency && person.is_on_call(rule) && request.duration <= rule.duration_max;
+            if let Some(setting) =
+                environment.request_rule().conflict_with_layer(rule).filter(|_| !could_take_layer)
+            {
+                return Err(AppError::Conflict(format!(
+                    "this would also open a layer, with {setting} than the layer's own rule has; an owner must make \
+                     the rules match with `project requests`, or give the access directly"
+                )));
+            }
+        }
         // Such a request would be pending again, beside the new one, if a layer were removed.
         for old in entity.access_requests_mut().filter(|old| old.environment == request.environment) {
             if let Some(cause) = old.cancellation(&self.projects, self.rewinds) {

@@ -1,6 +1,7 @@
 //! A cluster that runs the binary of an earlier release is upgraded one node at a time, under write load.
 
 mod other_cli;
+mod request_rules;
 
 use std::time::Duration;
 

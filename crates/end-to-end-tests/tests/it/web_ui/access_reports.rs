@@ -95,6 +95,24 @@ async fn member_has_the_access_of_their_groups_and_owner_sees_no_other_members()
 }
 
 #[tokio::test]
+async fn owner_sees_no_subgroup_of_a_member() {
+    let (vault, admin) = start().await;
+    let ada = Tab::new(&vault, &log_in(&admin, "ada").await).await;
+    run(&vault, "group create leavers --member bob");
+    let id = admin.api.json("GET /v1/identity/group/name/leavers").await["data"]["id"].take();
+    admin
+        .api
+        .json(&format!("POST /v1/identity/group/name/staff {}", json!({"member_group_ids": [id]})))
+        .await;
+    run(&vault, "project grant shop --group staff --write dev");
+    assert_eq!(effective(&ada, "userpass/bob").await[1], "dev write [the group staff]");
+    assert_eq!(
+        effective(&admin, "userpass/bob").await[1],
+        "dev write [the group leavers, which is in staff]"
+    );
+}
+
+#[tokio::test]
 async fn temporary_access_has_an_end_and_denied_access_is_blocked() {
     let (vault, mut admin) = start().await;
     run(&vault, "project grant shop bob --write dev --for 1h --reason INC-7");

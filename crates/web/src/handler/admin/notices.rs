@@ -11,7 +11,7 @@ use crate::frontend::WebUi;
 use crate::handler::start::{PROJECTS, SECRETS};
 use crate::view::{AdminPage, Block, Link};
 
-pub(super) const TITLE: &str = "Done, with a warning";
+pub(super) const TITLE: &str = "Done";
 
 pub(super) fn take() -> Vec<Block> {
     request::take_notices().iter().map(|notice| Block::Warning(sentence(notice))).collect()

@@ -1,7 +1,8 @@
 //! Editor actions that update the form without saving it.
 
 use hyperion_vault_app::secrets::OpenedSecret;
-use hyperion_vault_core::generator::Generator as Rule;
+use hyperion_vault_core::generator::{Generator as Rule, GeneratorError};
+use hyperion_vault_core::limits::{GENERATED_CHARS_MAX, GENERATED_CHARS_MIN};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_crypto::generate_from_alphabet;
 use hyperion_vault_pipeline::query::parse_number;
@@ -196,8 +197,13 @@ fn generate(edit: &mut Edit, entropy: &dyn Entropy) {
             edit.generator.generated = Some(Generated { value, entropy_bits: 0 });
         }
         Err(error) => {
-            let reason = error.to_string();
-            edit.generator.length.error = Some(sentence(reason.trim_start_matches("generator.")));
+            // The form offers only valid alphabets.
+            edit.generator.length.error = Some(match error {
+                GeneratorError::Guessable => {
+                    "Too easy to guess. Increase the length, or allow more characters.".to_owned()
+                }
+                _ => format!("Enter a length from {GENERATED_CHARS_MIN} to {GENERATED_CHARS_MAX}."),
+            });
         }
     }
 }
@@ -282,7 +288,8 @@ mod tests {
         edit.generator.alphabet = Alphabet::Digits;
         edit.generator.length = Field::new("8");
         generate(&mut edit, &FixedEntropy);
-        assert!(edit.generator.generated.is_none() && edit.generator.length.error.is_some());
+        assert!(edit.generator.generated.is_none());
+        assert!(edit.generator.length.error.as_ref().unwrap().starts_with("Too easy to guess"));
         edit.generator.length = Field::new("24");
         generate(&mut edit, &FixedEntropy);
         assert_eq!(edit.generator.generated.unwrap().value.as_input().len(), 24);

@@ -48,10 +48,43 @@ async fn a_running_grant_gets_no_layer_that_its_request_did_not_cover() {
     let Shop { ada, alan, company: _company, .. } = &shop_with_base().await;
     let request = alan.json(&ask("read", 600)).await;
     ada.json(&approve(&request)).await;
-    refused(ada, &layer("add"), 409, "userpass/alan has access to prod until").await;
+    refused(ada, &layer("add"), 409, "userpass/alan has access to shop/prod until").await;
     ada.json(&decide(&request, "deny", &json!({"reason": "prod changes"}))).await;
     ada.json(&layer("add")).await;
     alan.expect(READ_LAYER, 403).await;
+}
+
+#[tokio::test]
+async fn a_running_grant_gets_no_layer_that_is_shared_again() {
+    let Shop { company, ada, alan, .. } = &Shop::open().await;
+    let bea = company.sign_in("bea").await;
+    let share = |change: &str| {
+        in_shop("layers", &json!({"environments": ["prod"], change: ["shop"]})).replace("/shop/", "/shop-eu/")
+    };
+    bea.json(&share("share_with")).await;
+    ada.json(&in_shop("layers", &json!({"environments": ["prod"], "add": ["shop-eu/prod"]}))).await;
+    bea.json(&share("withdraw_from")).await;
+    let request = alan.json(&ask("read", 600)).await;
+    ada.json(&approve(&request)).await;
+    refused(&bea, &share("share_with"), 409, "someone has access to shop/prod until").await;
+    alan.expect("GET /v1/secrets/shop-eu/prod", 403).await;
+    ada.json(&decide(&request, "deny", &json!({"reason": "prod changes"}))).await;
+    bea.json(&share("share_with")).await;
+}
+
+#[tokio::test]
+async fn being_on_call_is_a_route_to_a_layer_that_takes_no_requests() {
+    let shop = shop_with_base().await;
+    let Shop { company, ada, alan, .. } = &shop;
+    ada.json(&layer("add")).await;
+    shop.set_group("on-call", &[alan]).await;
+    let _chat = shop.add_destination().await;
+    ada.json(&rule(json!({"on_call": "on-call"}))).await;
+    let review = company.admin.expect("GET /v1/admin/access?name=shop/base", 200).await;
+    assert!(review.contains("userpass/alan") && review.contains("being on call for shop/prod"), "{review}");
+    alan.expect(READ_LAYER, 403).await;
+    assert_eq!(alan.json(&ask("read", 60)).await["emergency"], true);
+    alan.expect(READ_LAYER, 200).await;
 }
 
 #[tokio::test]
