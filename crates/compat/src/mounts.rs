@@ -247,8 +247,8 @@ fn auth_mounts(api: &VaultApi) -> Result<BTreeMap<String, Mount>, RequestError> 
 
 pub(crate) async fn list_secrets(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let mut mounts = secrets_mounts(api)?;
-    // Set-up scripts expect it to be gone, but it still serves its secrets, which `migrate` must find.
-    if !query::has_flag(call.raw_query(), "include_built_in") && api.secret_mounts.is_built_in_disabled()? {
+    // Set-up scripts expect it to be gone, but it stays usable, so `migrate` and `mount list` ask for it.
+    if !query::has_flag(call.raw_query(), "include_built_in") && api.secret_mounts.is_built_in_hidden()? {
         mounts.remove(&format!("{BUILT_IN_MOUNT}/"));
     }
     Ok(Reply::flattened(&mounts))

@@ -44,7 +44,7 @@ pub struct NewKvMount {
 pub enum Disabled {
     /// The mount is gone, or didn't exist.
     Removed,
-    /// The built-in mount is no longer listed, but still serves all its secrets.
+    /// The built-in mount lost its adoption, but still serves all its secrets.
     BuiltIn,
     /// The mount is gone, but some leases are not revoked yet. The message says how to finish.
     Unfinished(String),
@@ -276,7 +276,7 @@ impl SecretMounts {
     }
 
     /// Frees the path at once, and keeps the secrets or engine rows recoverable for the retention period. Leases are
-    /// left to the worker. The built-in mount only loses its adoption and its place in the list.
+    /// left to the worker. The built-in mount only loses its adoption and, while empty, its place in the list.
     ///
     /// # Errors
     /// [`AppError::Conflict`] if a secret in the mount rotates a database password.
@@ -301,10 +301,12 @@ impl SecretMounts {
         self.change_enabled(&mount, disable, audit).await.map(|()| Disabled::Removed)
     }
 
-    /// Whether the built-in mount was disabled, and has not been enabled since.
-    pub fn is_built_in_disabled(&self) -> Result<bool, AppError> {
+    /// Whether the built-in mount is disabled and empty. A tool that copies the listed mounts must find every secret.
+    pub fn is_built_in_hidden(&self) -> Result<bool, AppError> {
         let SecretsMount { options, inert, .. } = self.settings(&Mount::default())?;
-        Ok(options.is_none() && inert.is_some_and(|inert| inert.get(DISABLED).is_some()))
+        let is_disabled = options.is_none() && inert.is_some_and(|inert| inert.get(DISABLED).is_some());
+        let scope = secrets::Scope { mount: None, prefix: "" };
+        Ok(is_disabled && secrets::page(&*self.replica.view(), scope, None, 1)?.is_empty())
     }
 
     /// Ends an adoption. Only a disable stores version 2 explicitly, which is how a later enable recognizes it.

@@ -100,9 +100,10 @@ async fn built_in_mount_is_adopted_once_and_never_emptied() {
                 .contains("none of its secrets was deleted")
         );
         assert_eq!(value(&admin, "secret").await, "in-secret");
-        assert!(!is_listed().await);
+        assert!(is_listed().await, "a tool that copies the listed mounts would leave its secrets behind");
     }
-    // `migrate` reads the same list, and would otherwise leave these secrets behind.
+    admin.expect("DELETE /v1/secret/metadata/app/db", 204).await;
+    assert!(!is_listed().await);
     expect_code(&run(&vault, &["mount", "list"]), 0, "key/value secret storage");
 }
 
