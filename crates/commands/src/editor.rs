@@ -51,8 +51,10 @@ fn edit_in_memory(text: &str, file_name: &str) -> anyhow::Result<Zeroizing<Strin
         bail!("the editor failed ({status}); nothing was changed");
     }
     let bytes = Zeroizing::new(fs::read(&path).with_context(|| path.display().to_string())?);
-    let edited = text_file::decode(&bytes).context("the edited file")?;
-    // A mark that the value was stored with is part of it.
-    let mark = if text.starts_with(text_file::MARK) { text_file::MARK } else { "" };
-    Ok(Zeroizing::new([mark, edited.as_str()].concat()))
+    // A byte-order mark or NUL that the value was stored with is part of it.
+    if text.starts_with(text_file::MARK) || text.contains('\0') {
+        let edited = std::str::from_utf8(&bytes).context("the edited file is not UTF-8")?;
+        return Ok(Zeroizing::new(edited.to_owned()));
+    }
+    text_file::decode(&bytes).context("the edited file")
 }

@@ -2,7 +2,7 @@
 
 mod scheduled;
 
-use std::io::{self, Write};
+use std::io::{self, BufReader, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
@@ -11,6 +11,7 @@ use futures::TryStreamExt;
 use futures::future::LocalBoxFuture;
 use hyperion_vault_api::backup::{AffectedKind, Difference, Names, RestorePlan, RestoredRotations};
 use hyperion_vault_api::client::{BackupSource, Client, ClientError, RestoreOptions, Upload};
+use hyperion_vault_backup_format::{BackupReader, FormatError};
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use indicatif::ProgressBar;
 use tokio_util::io::ReaderStream;
@@ -288,6 +289,12 @@ impl UploadedFile {
     fn open(path: &Path) -> anyhow::Result<UploadedFile> {
         let file = std::fs::File::open(path).with_context(|| path.display().to_string())?;
         let length = file.metadata().with_context(|| path.display().to_string())?.len();
+        // The server checks the rest, but cannot name the file.
+        if let Err(error @ (FormatError::Utf16 | FormatError::Foreign)) =
+            BackupReader::begin(BufReader::new(file))
+        {
+            bail!("{}: {error}", path.display());
+        }
         let progress = bytes_bar(Some(length));
         let path = path.to_owned();
         Ok(UploadedFile {

@@ -53,14 +53,18 @@ pub fn without_mark(text: &str) -> &str {
 /// Prepares a PEM file for a parser of bytes, which ignores everything outside the blocks.
 ///
 /// Bytes that are not UTF-8 are passed on, because OpenSSL and CA bundles put names in any encoding between the blocks.
+/// So is a final NUL, which a program in C may write with its string.
 /// The marks that joining files leaves are removed, because the parser would silently skip the block after each.
 ///
 /// # Errors
-/// Fails on malformed UTF-16 and on NUL.
+/// Fails on malformed UTF-16 and on any other NUL.
 pub fn decode_pem(bytes: &[u8]) -> Result<Zeroizing<Vec<u8>>, TextFileError> {
+    let has_inner_nul =
+        || bytes.trim_ascii_end().iter().rev().skip_while(|byte| **byte == 0).any(|byte| *byte == 0);
     let mut pem = match decode(bytes) {
         Ok(text) => Zeroizing::new(text.as_bytes().to_vec()),
         Err(TextFileError::NotUtf8 { .. }) => Zeroizing::new(bytes.to_vec()),
+        Err(TextFileError::Nul { .. }) if !has_inner_nul() => Zeroizing::new(bytes.to_vec()),
         Err(error) => return Err(error),
     };
     // Edit in place to avoid leaving an unzeroized copy.
@@ -114,6 +118,12 @@ mod tests {
         ] {
             assert_eq!(decode(bytes), Err(error), "{bytes:x?}");
         }
+    }
+
+    #[test]
+    fn pem_may_only_end_in_nul() {
+        assert_eq!(*decode_pem(b"first\n\0").unwrap(), b"first\n\0");
+        assert_eq!(decode_pem(&utf_16("first\n", u16::to_le_bytes)), Err(TextFileError::Nul { line: 1 }));
     }
 
     #[test]

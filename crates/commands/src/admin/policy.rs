@@ -140,19 +140,26 @@ async fn create(admin: &Admin, args: &CreatePolicy) -> anyhow::Result<()> {
         bail!("name a file, or pipe the policy to standard input");
     }
     let policy = Resource::policy(&args.name)?;
-    let text = read_file(args.file.as_deref().unwrap_or(Path::new("-")))?;
+    let file = args.file.as_deref().unwrap_or(Path::new("-"));
+    let text = read_file(file)?;
     if args.dry_run {
-        return preview(admin, &args.name, &text).await;
+        return preview(admin, &args.name, &text, file).await;
     }
     if Policy::parse(&text).is_ok_and(|parsed| parsed.has_denials()) {
         warn_of_policy(admin.client(), &args.name, Some(&text)).await;
     }
-    admin.create_policy(&policy, &text).await?;
+    admin.create_policy(&policy, &text).await.map_err(|error| name_file(error, &text, file))?;
     report(&args.format, "created", &policy)
 }
 
-async fn preview(admin: &Admin, name: &str, text: &str) -> anyhow::Result<()> {
-    Policy::parse(text).context("invalid policy")?;
+/// Adds the name of the file to the server's refusal of an invalid policy.
+fn name_file(error: AdminError, text: &str, file: &Path) -> anyhow::Error {
+    let error = anyhow::Error::new(error);
+    if Policy::parse(text).is_err() { error.context(display_name(file)) } else { error }
+}
+
+async fn preview(admin: &Admin, name: &str, text: &str, file: &Path) -> anyhow::Result<()> {
+    Policy::parse(text).context("invalid policy").with_context(|| display_name(file))?;
     warn_of_policy(admin.client(), name, Some(text)).await;
     line("nothing was changed")
 }
@@ -168,11 +175,14 @@ async fn show(admin: &Admin, args: &ShowPolicy) -> anyhow::Result<()> {
 async fn edit(admin: &Admin, args: &EditPolicy) -> anyhow::Result<()> {
     let policy = Resource::policy(&args.name)?;
     match &args.file {
-        Some(file) if args.dry_run => return preview(admin, &args.name, &read_file(file)?).await,
+        Some(file) if args.dry_run => return preview(admin, &args.name, &read_file(file)?, file).await,
         Some(file) => {
             let text = read_file(file)?;
             warn_of_policy(admin.client(), &args.name, Some(&text)).await;
-            admin.replace_policy(&policy, &text, None).await?;
+            admin
+                .replace_policy(&policy, &text, None)
+                .await
+                .map_err(|error| name_file(error, &text, file))?;
         }
         None if has_piped_input()? => {
             bail!("standard input would be ignored, so nothing was changed; pass - as the file to use it")

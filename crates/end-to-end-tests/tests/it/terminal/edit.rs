@@ -36,6 +36,17 @@ async fn edits_secret_and_removes_temp_file() {
 }
 
 #[tokio::test]
+async fn edit_keeps_a_stored_nul_or_byte_order_mark() {
+    let vault = Vault::start(&[]);
+    for value in ["old\0value", "\u{feff}old value"] {
+        expect_code(&run_piped(&vault, &["secret", "put", "a", "--exact"], value), 0, "");
+        let edited = command(&vault, &["secret", "edit", "a"]).env("EDITOR", "sed -i s/old/new/").output();
+        expect_code(&edited.unwrap(), 0, "updated a");
+        assert_eq!(read_value(&vault, "a").await, value.replace("old", "new"));
+    }
+}
+
+#[tokio::test]
 async fn edits_map_as_yaml_preserving_types() {
     let vault = Vault::start(&[]);
     let map = r#"{"PORT": 5432, "HOST": "db"}"#;

@@ -53,7 +53,22 @@ async fn accepts_windows_encodings() {
     expect_code(&run(&vault, &["backup", "verify", "backup.txt"]), 0, ": OK");
     expect_code(&run(&vault, &["restore", "backup.txt", "--yes"]), 0, "restored");
     keep("backup.txt", &utf_16);
-    expect_code(&run(&vault, &["restore", "backup.txt", "--yes"]), 1, "encoded as UTF-16");
+    expect_code(
+        &run(&vault, &["restore", "backup.txt", "--yes"]),
+        1,
+        "backup.txt: the backup is encoded as UTF-16",
+    );
+}
+
+#[test]
+fn policy_syntax_error_names_the_file() {
+    let vault = Vault::start(&[]);
+    fs::write(vault.home().join("a.hcl"), "path “a” {}").unwrap();
+    for words in ["policy create a a.hcl", "policy create a a.hcl --dry-run", "policy edit default a.hcl"] {
+        let refused = run(&vault, &Vec::from_iter(words.split(' ')));
+        expect_code(&refused, 1, "a.hcl: ");
+        expect_code(&refused, 1, "line 1: curly quotes");
+    }
 }
 
 /// Each kind of file works as Windows saves it, or is refused with its name and the cause.
