@@ -6,6 +6,7 @@ mod profile;
 mod replace;
 
 use hyperion_vault_api::client::ClientError;
+use hyperion_vault_core::server_url::{self, HTTP_SCHEMES};
 use serde_json::{Value, json};
 
 use crate::error::{invalid, not_found};
@@ -71,12 +72,11 @@ impl PkiSetup<'_> {
                 "the lifetime must be between 1 second and 365 days",
             ),
             (
-                matches!(self.vault_url.split_once("://"), Some(("http" | "https", _))),
+                server_url::parse(self.vault_url, HTTP_SCHEMES).is_some(),
                 "the vault address must begin with https:// or http://",
             ),
             (
-                self.ca_url
-                    .is_none_or(|url| url.strip_prefix("http://").is_some_and(|host| !host.is_empty())),
+                self.ca_url.is_none_or(|url| server_url::parse(url, &["http"]).is_some()),
                 "the address for CRLs and OCSP must begin with http://, because nginx and OpenSSL fetch no other",
             ),
         ];

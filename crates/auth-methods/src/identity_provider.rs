@@ -95,5 +95,5 @@ pub(crate) fn checked_url(field: &str, url: &str) -> Result<String, AuthError> {
     if is_private && url.is_ascii() && url.len() <= URL_BYTES_MAX {
         return Ok(url.to_owned());
     }
-    Err(invalid(field, "must be a URL that begins with https://"))
+    Err(invalid(field, "must be a valid URL that begins with https://"))
 }

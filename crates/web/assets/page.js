@@ -143,7 +143,8 @@
   }
 
   // Load a selected file into the text area for review. Only UTF-8 and UTF-16 with a byte order mark are accepted, since
-  // other encodings would be silently corrupted.
+  // other encodings would be silently corrupted. The file never reaches the server's decoder, and TextDecoder doesn't
+  // select the encoding by the mark.
   const readTextFile = async (file) => {
     const bytes = new Uint8Array(await file.arrayBuffer())
     const bom = bytes[0] << 8 | bytes[1]

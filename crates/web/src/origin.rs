@@ -8,7 +8,7 @@ const ORIGIN: &str = "origin";
 /// Whether the request is same-origin. `host` is the request's host.
 ///
 /// Browsers send `Sec-Fetch-Site` over secure connections and `Origin` with every `POST`. A request with neither is
-/// rejected.
+/// rejected. Browsers write `Origin` and `Host` alike, so they are compared as text, without a parser.
 pub(crate) fn is_same_origin(headers: &HeaderMap, host: &str) -> bool {
     let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or_default());
     match (text(SEC_FETCH_SITE), text(ORIGIN)) {

@@ -121,7 +121,7 @@ fn normalize<'a>(key: &str, answer: &'a str) -> Result<&'a str, AppError> {
     }
 }
 
-/// Removes the host from a web or clone address.
+/// Removes the host from a web or clone address. `git@host:path` is no URL, so the `url` crate can't read it.
 fn repository_path(text: &str) -> &str {
     let split = match text.split_once("://") {
         Some((_, rest)) => rest.split_once('/'),

@@ -10,7 +10,7 @@ pub(super) fn is_allowed(allowed: &[String], uri: &str) -> bool {
     allowed.iter().any(|allowed| allowed == uri || (own.is_some() && without_port(allowed) == own))
 }
 
-/// Returns the host and path of a loopback URI.
+/// Returns the host and path of a loopback URI. OAuth compares URIs as text, which the `url` crate would normalize.
 fn without_port(uri: &str) -> Option<(&str, &str)> {
     let (host, rest) = LOOPBACK.iter().find_map(|host| Some((*host, uri.strip_prefix(host)?)))?;
     let (port, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));

@@ -116,7 +116,8 @@ impl Names {
     }
 }
 
-/// Decodes an attribute of a subject. As in OpenSSL, a `TeletexString` is read as Latin-1.
+/// Decodes an attribute of a subject. As in OpenSSL, a `TeletexString` is read as Latin-1. The tag selects the encoding, so
+/// the decoder for text files doesn't apply.
 pub(super) fn attribute_text(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
     let bytes = attribute.as_slice();
     match attribute.attr_value().tag() {

@@ -86,7 +86,7 @@ impl Logins {
 }
 
 /// Returns the URI for `path` on `host`. Falls back to the first with that path, because a proxy may hide the public
-/// host name.
+/// host name. The `Host` header is compared as text, so the URI is not parsed and normalized.
 fn select_redirect_uri(uris: &[String], host: &str, path: &str) -> Option<String> {
     let host_of = |uri: &String| Some(uri.strip_suffix(path)?.split_once("://")?.1.to_owned());
     let found = || uris.iter().filter_map(|uri| Some((host_of(uri)?, uri)));

@@ -29,6 +29,7 @@ impl Provider {
     pub const ALL: [Provider; 3] = [Provider::S3, Provider::Gcs, Provider::Azure];
 
     /// Returns the provider that a destination is meant for, even if it is in the form of a console or another tool.
+    /// It need not be a valid URL, so the `url` crate can't read it.
     #[must_use]
     pub fn of(text: &str) -> Option<Provider> {
         let text = text.trim().to_ascii_lowercase();
@@ -147,6 +148,7 @@ impl fmt::Display for Location {
 }
 
 /// Returns the URL of the storage account, and the rest. An emulator has the account's name in the path.
+/// The `url` crate would escape and normalize the rest, which is a prefix of blob names.
 fn split_account(text: &str) -> Option<(String, &str)> {
     let (scheme, rest) = text.split_once("://")?;
     let (host, path) = rest.split_once('/')?;
