@@ -51,7 +51,7 @@ impl Verdict {
             Verdict::Changed => {
                 "The text differs, but a password in it may be the same. Check that the old one no longer works."
             }
-            Verdict::Rotated => "The vault has replaced it. It stops working when its grace period ends.",
+            Verdict::Rotated => "The vault has replaced it.",
         }
     }
 

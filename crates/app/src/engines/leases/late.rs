@@ -1,9 +1,11 @@
 //! Finds credentials that still work although their lease has ended, for offboarding.
 
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use hyperion_vault_core::state::table::engine_due::DueRow;
 use hyperion_vault_core::time::{Seconds, Timestamp};
+use tokio::time::{Instant, sleep};
 
 use super::record::StoredLease;
 use crate::engines::Engines;
@@ -12,21 +14,42 @@ use crate::error::AppError;
 
 /// The worker normally finishes a revocation within this time.
 const LATE_AFTER: Seconds = Seconds::new(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Engines {
     /// Returns, for each mount, role and period, whether the revocation is late of any lease that the role issued in
-    /// that period. The mount is given by the path that it had then.
+    /// that period. The mount is given by the path that it had then. Waits until each lease that has just ended
+    /// is either revoked or late.
     pub async fn have_late_leases(
         &self,
         issuers: &[(&str, &str, RangeInclusive<Timestamp>)],
     ) -> Result<Vec<bool>, AppError> {
+        let (now, deadline) = (self.now()?, Instant::now() + Duration::from_secs(LATE_AFTER.get()));
+        let late = self.have_unrevoked_leases(issuers, LATE_AFTER, now).await?;
+        loop {
+            let unrevoked = self.have_unrevoked_leases(issuers, Seconds::new(0), now).await?;
+            let is_undecided = unrevoked.iter().zip(&late).any(|(is_left, is_late)| *is_left && !*is_late);
+            if !is_undecided || Instant::now() >= deadline {
+                return Ok(unrevoked);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Considers the leases that ended at least `delay` before `now`.
+    async fn have_unrevoked_leases(
+        &self,
+        issuers: &[(&str, &str, RangeInclusive<Timestamp>)],
+        delay: Seconds,
+        now: Timestamp,
+    ) -> Result<Vec<bool>, AppError> {
         let mut found = vec![false; issuers.len()];
-        let mut index = scan_due(|| self.replica.view(), LATE_AFTER, self.now()?);
+        let mut index = scan_due(|| self.replica.view(), delay, now);
         while found.contains(&false) {
             let Some(due) = index.next_yielding().await? else { break };
-            for ((mount, role, period), is_late) in issuers.iter().zip(&mut found) {
-                if !*is_late && is_lease_of(&due, mount, role) {
-                    *is_late = self.is_unrevoked_from(&due, period).await?;
+            for ((mount, role, period), is_left) in issuers.iter().zip(&mut found) {
+                if !*is_left && is_lease_of(&due, mount, role) {
+                    *is_left = self.is_unrevoked_from(&due, period).await?;
                 }
             }
         }

@@ -192,8 +192,8 @@ async fn offboarding_lists_a_user_until_iam_has_deleted_it() {
         let mut items = report["exposure"]["items"].as_array().unwrap().iter();
         items.any(|item| item["id"] == "/aws/roles/user" && item["state"] == "current")
     };
-    is_listed("offboard").await;
-    wait_until("the user is listed", async || is_listed("clean-up").await).await;
+    assert!(is_listed("offboard").await, "the first report omits a user whose key still works");
+    assert!(is_listed("clean-up").await);
     server.iam().denied.clear();
     send(&vault, ADMIN, "POST sys/leases/revoke-prefix/aws", Value::Null, 204).await;
     assert_eq!((is_listed("clean-up").await, server.iam().issued_users().len()), (false, 0));
