@@ -94,11 +94,13 @@ fn audit(criterion: &mut Criterion) {
         effect: None,
         retargeted: false,
         uid: None,
+        generated: false,
         claimed: None,
         rights: Vec::new(),
         pass: None,
         access: None,
         grants: Vec::new(),
+        dropped_grants: None,
         detail: None,
     };
     criterion.bench_function("append an audit record and wait for it", |bencher| {

@@ -43,8 +43,8 @@ use tokio::time::timeout;
 
 pub use coverage::{Coverage, Gap, GapCause};
 pub use facts::{
-    Acquisition, AcquisitionEvent, Credential, CredentialHistory, Disclosed, Disclosure, Reader, Reading,
-    SecretUid, Seen, Span, Stamp, Transfer, TransferKind, Write,
+    Acquisition, AcquisitionEvent, Credential, CredentialHistory, Disclosed, Disclosure, Provenance, Reader,
+    Reading, SecretUid, Seen, Span, Stamp, Transfer, TransferKind, Write,
 };
 pub(crate) use missing::Missing;
 pub use query::Recorded;

@@ -34,7 +34,8 @@ pub mod wrapping;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyperion_vault_core::secret::{Secret, SecretId, VersionNumber};
+use hyperion_vault_audit::SeenVersion;
+use hyperion_vault_core::secret::{Secret, VersionNumber};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::SecretPayload;
 
@@ -72,13 +73,25 @@ pub struct OpenedSecret {
     pub version: VersionNumber,
     pub created_at: Timestamp,
     pub payload: SecretPayload,
+    /// Looked up only for a client's read.
+    is_generated: bool,
 }
 
 impl OpenedSecret {
+    fn new(secret: Secret, version: VersionNumber, created_at: Timestamp, payload: SecretPayload) -> Self {
+        OpenedSecret { secret, version, created_at, payload, is_generated: false }
+    }
+
+    /// The version that a change has just stored.
+    fn written(secret: Secret, payload: SecretPayload) -> Self {
+        let (version, created_at) = (secret.current, secret.updated_at);
+        OpenedSecret::new(secret, version, created_at, payload)
+    }
+
     /// Identifies the version in the audit log.
     #[must_use]
-    pub fn id_and_version(&self) -> (SecretId, VersionNumber) {
-        (self.secret.id, self.version)
+    pub fn seen(&self) -> SeenVersion {
+        SeenVersion { secret: self.secret.id, number: self.version, is_generated: self.is_generated }
     }
 }
 

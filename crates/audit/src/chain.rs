@@ -20,8 +20,8 @@ const ESCAPED_CHAR_BYTES_MAX: usize = 12;
 const ESCAPED_NAME_BYTE_BYTES_MAX: usize = 3;
 /// JSON overhead of each secret in a batch.
 pub(super) const BATCH_SECRET_FRAME_BYTES: usize = br#"{"name":"","version":},"#.len();
-/// The ID of a secret that a batch returned.
-const UID_BYTES: usize = br#","uid":"""#.len() + 32;
+/// The ID of a secret that a batch returned, and the origin of its value.
+const UID_BYTES: usize = br#","uid":"","generated":true"#.len() + 32;
 /// Decimal digits in the largest version number.
 const VERSION_DIGITS_MAX: usize = u64::MAX.ilog10() as usize + 1;
 const _: () = assert!(

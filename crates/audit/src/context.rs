@@ -26,7 +26,7 @@ use self::rights::Announced;
 use crate::reserve::Claim;
 use crate::{
     AccessEffect, AccessStep, Action, Actor, AuditError, AuditLog, BatchSecret, CertificateRecord, Claimant,
-    Event, Outcome, PassRecord, Uid,
+    DroppedGrants, Event, Outcome, PassRecord, SeenVersion, Uid,
 };
 
 /// The outcome of an operation and, for a request, its HTTP status.
@@ -49,6 +49,8 @@ pub struct AuditContext {
     /// Whether the last record lacks the current certificate or step of access.
     has_unrecorded_fields: bool,
     is_public_fetch: bool,
+    /// A version that the next change may record, and whose value the vault generated.
+    generated: Option<(SecretId, VersionNumber)>,
     announced: Announced,
 }
 
@@ -84,12 +86,14 @@ impl AuditContext {
             secrets: Vec::new(),
             version: None,
             uid: None,
+            generated: false,
             certificate: None,
             source: None,
             effect: None,
             retargeted: false,
             access: None,
             grants: Vec::new(),
+            dropped_grants: None,
             claimed: None,
             rights: Vec::new(),
             pass: None,
@@ -106,6 +110,7 @@ impl AuditContext {
             is_restarted: false,
             has_unrecorded_fields: false,
             is_public_fetch: false,
+            generated: None,
             announced: Announced::default(),
         }
     }
@@ -210,8 +215,7 @@ impl AuditContext {
 
     /// Sets the secrets requested by a batch. Their versions are set later by [`versions`](Self::versions).
     pub fn set_secrets(&mut self, names: &[SecretName]) {
-        let secrets =
-            names.iter().map(|name| BatchSecret { name: name.to_string(), version: None, uid: None });
+        let secrets = names.iter().map(|name| BatchSecret::new(name.to_string(), None));
         self.event.secrets = secrets.collect();
     }
 
@@ -223,7 +227,7 @@ impl AuditContext {
     /// Lists the credentials of a setting as the record's secrets. Those that the caller supplied have a version.
     pub fn set_supplied(&mut self, credentials: impl IntoIterator<Item = (String, Option<u64>)>) {
         self.event.secrets =
-            credentials.into_iter().map(|(name, version)| BatchSecret { name, version, uid: None }).collect();
+            credentials.into_iter().map(|(name, version)| BatchSecret::new(name, version)).collect();
         // The record of an earlier step does not cover this one.
         if self.event.secrets.iter().any(|secret| secret.version.is_some()) {
             self.recorded = None;
@@ -237,24 +241,37 @@ impl AuditContext {
             true => name.to_string(),
             false => FullPath::of(mount.path(), name.as_str()).to_string(),
         });
-        self.event.secrets = names.map(|name| BatchSecret { name, version: None, uid: None }).collect();
+        self.event.secrets = names.map(|name| BatchSecret::new(name, None)).collect();
     }
 
     /// Sets the secret version.
     pub fn version(&mut self, version: u64) {
-        (self.event.version, self.event.uid) = (Some(version), None);
+        (self.event.version, self.event.uid, self.event.generated) = (Some(version), None, false);
     }
 
     /// Sets a version that the caller read or wrote, with the ID of its secret. Offboarding proves nothing without the ID.
-    pub fn version_of(&mut self, secret: SecretId, version: VersionNumber) {
-        (self.event.version, self.event.uid) = (Some(version.get()), Some(Uid(secret)));
+    pub fn set_seen(&mut self, seen: SeenVersion) {
+        self.event.version = Some(seen.number.get());
+        self.event.uid = Some(Uid(seen.secret));
+        self.event.generated = seen.is_generated;
     }
 
-    /// Like [`version_of`](Self::version_of), for each secret of a batch in request order.
-    pub fn versions_of(&mut self, found: impl IntoIterator<Item = Option<(SecretId, VersionNumber)>>) {
+    /// Like [`set_seen`](Self::set_seen), for the result of a change.
+    pub fn version_of(&mut self, secret: SecretId, number: VersionNumber) {
+        self.set_seen(SeenVersion { secret, number, is_generated: self.generated == Some((secret, number)) });
+    }
+
+    /// Declares that the vault generated this version, in case it is the result of the next change.
+    pub fn expect_generated(&mut self, secret: SecretId, number: VersionNumber) {
+        self.generated = Some((secret, number));
+    }
+
+    /// Like [`set_seen`](Self::set_seen), for each secret of a batch in request order.
+    pub fn versions_of(&mut self, found: impl IntoIterator<Item = Option<SeenVersion>>) {
         for (secret, found) in self.event.secrets.iter_mut().zip(found) {
-            secret.version = found.map(|(_, version)| version.get());
-            secret.uid = found.map(|(id, _)| Uid(id));
+            secret.version = found.map(|seen| seen.number.get());
+            secret.uid = found.map(|seen| Uid(seen.secret));
+            secret.generated = found.is_some_and(|seen| seen.is_generated);
         }
     }
 
@@ -270,11 +287,8 @@ impl AuditContext {
         match versions {
             [version] => self.version(*version),
             versions => {
-                let secrets = versions.iter().map(|version| BatchSecret {
-                    name: name.to_string(),
-                    version: Some(*version),
-                    uid: None,
-                });
+                let secrets =
+                    versions.iter().map(|version| BatchSecret::new(name.to_string(), Some(*version)));
                 self.event.secrets = secrets.collect();
             }
         }
@@ -290,6 +304,14 @@ impl AuditContext {
     pub fn set_access(&mut self, project: ProjectId, event: &AccessEvent, given: &[TemporaryGrant]) {
         self.event.access = Some(Box::new(AccessStep::new(project, event, given)));
         self.has_unrecorded_fields = true;
+    }
+
+    /// Sets the temporary grants that the next change removes from the state.
+    pub fn set_dropped_grants(&mut self, dropped: &[TemporaryGrant]) {
+        let from = dropped.iter().map(|grant| grant.given_at).min();
+        let until = dropped.iter().map(|grant| grant.ends_at).max();
+        self.event.dropped_grants = from.zip(until).map(|(from, until)| DroppedGrants { from, until });
+        self.has_unrecorded_fields |= !dropped.is_empty();
     }
 
     /// Declares that an anonymous request asks for what anyone may have, such as a CRL. Above a rate,
@@ -372,7 +394,7 @@ impl AuditContext {
     /// Discards the result of an attempt that changed nothing, before the operation runs again.
     pub fn restart(&mut self) {
         (self.event.detail, self.event.version, self.event.uid) = (None, None, None);
-        self.event.retargeted = false;
+        (self.event.retargeted, self.event.generated, self.generated) = (false, false, None);
         self.event.certificate = None;
         // The next record withdraws the step, unless the operation takes it again.
         if let Some(access) = &mut self.event.access {

@@ -76,7 +76,7 @@ mod writer;
 #[cfg(test)]
 mod fault_tests;
 
-pub use access::{AccessStep, GivenGrant, GrantUse, UseKind};
+pub use access::{AccessStep, DroppedGrants, GivenGrant, GrantUse, UseKind};
 pub use access_class::AccessClass;
 pub use action::{Action, EngineAction, Outcome, UnknownName};
 pub use anchored_head::contains_head;
@@ -101,6 +101,6 @@ pub use record::{
 pub use replay::Replayed;
 pub use retention::DiskUse;
 pub use rights::{RightsItem, RightsRecord};
-pub use uid::Uid;
+pub use uid::{SeenVersion, Uid};
 pub use unreported::Loss;
 pub use verify::{ArchiveVerifier, Damage, Summary, VerifyError, verify};

@@ -387,7 +387,7 @@ mod tests {
             let record = Record {
                 actor: actor.clone(),
                 entity: Some(EntityRecord { id: "id".to_owned(), name: "Ada".to_owned(), login: login.clone() }),
-                secrets: vec![BatchSecret { name: in_batch.clone(), version: None, uid: None }],
+                secrets: vec![BatchSecret::new(in_batch.clone(), None)],
                 mount,
                 ..record(&name)
             };

@@ -11,7 +11,7 @@ use hyperion_vault_core::service_token::TokenSource;
 use hyperion_vault_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::access::{AccessStep, GrantUse};
+use super::access::{AccessStep, DroppedGrants, GrantUse};
 use super::action::{Action, Outcome};
 use super::masking::mask_event;
 use super::rfc3339;
@@ -82,6 +82,14 @@ pub struct BatchSecret {
     /// Set for a secret that was returned, and for both ends of a move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uid: Option<Uid>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub generated: bool,
+}
+
+impl BatchSecret {
+    pub(crate) fn new(name: String, version: Option<u64>) -> BatchSecret {
+        BatchSecret { name, version, uid: None, generated: false }
+    }
 }
 
 /// A certificate that the operation signed.
@@ -224,6 +232,8 @@ pub struct Event {
     pub version: Option<u64>,
     /// The secret to which `version` belongs.
     pub uid: Option<Uid>,
+    /// See [`SeenVersion::is_generated`](crate::SeenVersion::is_generated).
+    pub generated: bool,
     /// Never set together with a batch.
     pub certificate: Option<Box<CertificateRecord>>,
     /// The rewrap pass that the operation started or finished.
@@ -238,8 +248,9 @@ pub struct Event {
     pub claimed: Option<Box<Claimant>>,
     pub rights: Vec<RightsRecord>,
     pub access: Option<Box<AccessStep>>,
-    /// The caller's temporary grants. The record names those under which it read something.
+    /// The caller's temporary grants. The record names those under which it read or changed something.
     pub grants: Vec<GrantInForce>,
+    pub dropped_grants: Option<DroppedGrants>,
 }
 
 /// An audit record without its chain hashes. Fields are serialized in declaration order.
@@ -271,6 +282,8 @@ pub struct Record {
     pub version: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uid: Option<Uid>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub generated: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<Box<CertificateRecord>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -292,6 +305,14 @@ pub struct Record {
     pub access: Option<Box<AccessStep>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub grants: Vec<GrantUse>,
+    /// The grants under which it changed something. Release 0.8.0 takes everything in `grants` for a read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changed_under: Vec<GrantUse>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dropped_grants: Option<DroppedGrants>,
+    /// Whether the absence of `changed_under` and `dropped_grants` proves that there are none.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub tracks_grants: bool,
     /// The number of refusals or anonymous fetches that this record stands for, if they have no records of their own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,
@@ -307,7 +328,8 @@ impl Record {
     /// Builds a record from `event`, masking credentials and truncating overlong text fields.
     #[must_use]
     pub fn of(mut event: Event, seq: u64, time: Timestamp, node: u64) -> Record {
-        let grants = GrantUse::all_of(&event);
+        let grants = GrantUse::all_of(&event, false);
+        let changed_under = GrantUse::all_of(&event, true);
         // Truncation could leave most of a credential in a shape that is no longer recognized.
         mask_event(&mut event);
         Record {
@@ -327,6 +349,7 @@ impl Record {
             secrets: event.secrets,
             version: event.version,
             uid: event.uid,
+            generated: event.generated,
             certificate: event.certificate.map(|certificate| Box::new(certificate.truncated())),
             pass: event.pass,
             status: event.status,
@@ -337,10 +360,14 @@ impl Record {
             rights: event.rights,
             access: event.access,
             grants,
+            changed_under,
+            dropped_grants: event.dropped_grants,
+            tracks_grants: false,
             count: None,
             since: None,
             is_login_token: event.entity.is_some_and(|entity| entity.is_login_token),
         }
+        .marked()
     }
 
     /// Iterates over the actor, as [`Actor::into_text`] formats it today, and then its entity's ID and login.
@@ -382,6 +409,7 @@ impl Record {
             secrets: Vec::new(),
             version: None,
             uid: None,
+            generated: false,
             certificate: None,
             source: None,
             effect: None,
@@ -390,6 +418,7 @@ impl Record {
             rights: Vec::new(),
             access: None,
             grants: Vec::new(),
+            dropped_grants: None,
             pass: None,
             status: None,
             outcome: Outcome::Ok,

@@ -1,8 +1,17 @@
-//! The ID of a secret, as audit records have it.
+//! Identifies a secret and its versions in audit records.
 
-use hyperion_vault_core::secret::SecretId;
+use hyperion_vault_core::secret::{SecretId, VersionNumber};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+/// A version that a caller read or wrote.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SeenVersion {
+    pub secret: SecretId,
+    pub number: VersionNumber,
+    /// Whether the vault is known to have generated its value. The version may be gone when a report needs that.
+    pub is_generated: bool,
+}
 
 /// The random ID of a secret, which tells it from the other secrets that have had its name. It is written in hex.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

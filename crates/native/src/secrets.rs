@@ -91,7 +91,7 @@ pub(crate) async fn read(secrets: &Secrets, projects: &Projects, call: &mut Call
             opened.keys()?
         }
     };
-    call.audit.version_of(opened.secret.id, opened.version);
+    call.audit.set_seen(opened.seen());
     let mut response = response::value(StatusCode::OK, opened)?;
     if let Some(environment) = environment {
         describe_environment(environment, response.headers_mut())?;
@@ -211,7 +211,7 @@ pub(crate) async fn batch_read(secrets: &Secrets, call: &mut Call) -> HandlerRes
     let permits = names.iter().map(|name| call.permit_read(&reader, name)).collect::<Result<Vec<_>, _>>()?;
     let opened = secrets.read_batch(permits).await?;
     call.confirm_reads(&reader, &names)?;
-    let versions: Vec<_> = opened.iter().map(|opened| Some(opened.as_ref()?.id_and_version())).collect();
+    let versions: Vec<_> = opened.iter().map(|opened| Some(opened.as_ref()?.seen())).collect();
     let response = response::values(opened).await?;
     call.audit.versions_of(versions);
     Ok(response)

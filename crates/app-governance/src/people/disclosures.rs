@@ -15,7 +15,7 @@ use super::certificates::Unstored;
 use super::evidence::Evidence;
 use super::exposure::{Item, Place, State, Step};
 use super::{Finding, People};
-use crate::record::{Disclosed, SecretUid, Seen, Span, Stamp, Verdict};
+use crate::record::{Disclosed, Provenance, Seen, Span, Stamp, Verdict};
 
 const BACKUP: &str =
     "Its values are encrypted. Make sure that they can use neither the master key nor a recovery key.";
@@ -28,7 +28,7 @@ const DOUBTFUL: &str = "It was seen with a credential that they may have, such a
 /// What was disclosed to a person, and when. Each path is the full path at the time of the disclosure.
 #[derive(Default)]
 pub(super) struct Disclosures {
-    pub secrets: BTreeMap<(String, Option<SecretUid>, Seen), Span>,
+    pub secrets: BTreeMap<(String, Option<Provenance>, Seen), Span>,
     /// By the mount, the action and the item.
     pub engine_items: BTreeMap<(String, String, String), Span>,
     /// For each of the `engine_items` that issued credentials that the vault cannot revoke, when the last of them

@@ -13,7 +13,7 @@ use super::disclosures::Disclosures;
 use super::evidence::Evidence;
 use super::exposure::{Item, Place, State, Step};
 use super::{Finding, People};
-use crate::record::Verdict;
+use crate::record::{Stamp, Verdict};
 use crate::review::routes::holdings::WRITE_DELAY_MAX;
 
 const USED: &str = "They obtained results from it, but not its secret.";
@@ -46,7 +46,7 @@ impl People {
         for (key @ (mount, action, name), span) in &seen.engine_items {
             let Some((engine, route)) = self.disclosing_route(action) else { continue };
             let at = span.last.time;
-            let mounts = self.possible_mounts(evidence, mount, engine)?;
+            let mounts = self.possible_mounts(evidence, mount, span.last, engine)?;
             for mount in &mounts {
                 let disclosed = DisclosedItem { engine, route, mount, name, at };
                 let mut item = self.engine_item(caller, &disclosed, audit).await?;
@@ -65,11 +65,13 @@ impl People {
         Ok((items, findings))
     }
 
-    /// Returns the paths of the engine's mounts that may once have been at `recorded`, or that path if there are none.
+    /// Returns the paths of the engine's mounts that may once have been at `recorded`. That path itself is included,
+    /// unless its mount was moved after the request `at`: it may have been disabled instead.
     fn possible_mounts(
         &self,
         evidence: &Evidence,
         recorded: &str,
+        at: Stamp,
         engine: &dyn Engine,
     ) -> Result<Vec<String>, AppError> {
         let mut paths = Vec::new();
@@ -77,8 +79,9 @@ impl People {
             let mount = self.engines.mounted_at(path.trim_matches('/'))?;
             paths.extend(mount.filter(|mount| mount.kind == engine.kind()).map(|mount| mount.path));
         }
-        if paths.is_empty() {
-            paths.push(recorded.trim_matches('/').to_owned());
+        let own = recorded.trim_matches('/').to_owned();
+        if paths.is_empty() || !(paths.contains(&own) || evidence.links.is_left_after(recorded, at)) {
+            paths.push(own);
         }
         Ok(paths)
     }
@@ -118,7 +121,7 @@ impl People {
             };
             let at = span.last.time;
             let period = span.first.time.minus_ms(WRITE_DELAY_MAX.get() * 1_000)..=at.plus(WRITE_DELAY_MAX);
-            for path in &self.possible_mounts(evidence, mount, engine)? {
+            for path in &self.possible_mounts(evidence, mount, span.last, engine)? {
                 issuers.push((mount.as_str(), name.as_str(), period.clone()));
                 let disclosed = DisclosedItem { engine, route, mount: path, name, at };
                 let item = disclosed.item(State::Current, Step::Manual, UNREVOKED);

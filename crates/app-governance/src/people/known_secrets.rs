@@ -26,7 +26,7 @@ use super::disclosures::Disclosures;
 use super::evidence::Evidence;
 use super::exposure::{Item, Place, State, Step};
 use super::{Finding, People};
-use crate::record::{SecretUid, Seen, Span, Transfer};
+use crate::record::{Provenance, Seen, Span, Transfer};
 
 /// The hashes of values.
 type Hashes = BTreeSet<[u8; 32]>;
@@ -35,7 +35,7 @@ type Hashes = BTreeSet<[u8; 32]>;
 struct Sighting<'a> {
     /// The full path at that time.
     path: &'a str,
-    id: Option<SecretUid>,
+    provenance: Option<Provenance>,
     part: Seen,
     span: Span,
 }
@@ -92,8 +92,8 @@ impl People {
             results: Results::default(),
         };
         let mut by_path = BTreeMap::<_, Vec<_>>::new();
-        for ((path, id, part), span) in &seen.secrets {
-            by_path.entry(path).or_default().push(Sighting { path, id: *id, part: *part, span: *span });
+        for (&(ref path, provenance, part), &span) in &seen.secrets {
+            by_path.entry(path).or_default().push(Sighting { path, provenance, part, span });
         }
         while let Some((path, mut sightings)) = by_path.pop_first() {
             let group = comparison.load(path, is_included)?;
@@ -181,7 +181,7 @@ impl Comparison<'_> {
     fn find(&self, group: &Group, sighting: &Sighting<'_>) -> (Vec<usize>, String) {
         let Evidence { links, holdings, .. } = self.evidence;
         let secrets = group.secrets.iter().enumerate();
-        let Some(id) = sighting.id else {
+        let Some(Provenance { id, .. }) = sighting.provenance else {
             let paths = links.secret_paths(sighting.path);
             let found = secrets.filter(|(_, stored)| paths.contains(&stored.place.id()));
             return (found.map(|(position, _)| position).collect(), sighting.path.to_owned());
@@ -198,10 +198,10 @@ impl Comparison<'_> {
 
     /// Whether rotations of the very secret that they saw have made that version useless.
     fn is_rotated(&self, stored: &SecretHistory, sighting: &Sighting<'_>, is_retargeted: bool) -> bool {
-        let (Seen::Version(number), Some(_)) = (sighting.part, sighting.id) else { return false };
+        let (Seen::Version(number), Some(seen)) = (sighting.part, sighting.provenance) else { return false };
         let has_same_target = !is_retargeted && stored.created_at() >= self.proofs_since;
         !self.evidence.holdings.is_restored_after(sighting.span.first)
-            && stored.was_rotated(number, has_same_target)
+            && stored.was_rotated(number, seen.is_generated, has_same_target)
     }
 
     /// Notes in `stored` the versions that count as seen. Returns whether they are exactly those of the sighting.
@@ -223,7 +223,7 @@ impl Comparison<'_> {
             });
             if is_same || is_rotated {
                 self.see_version(stored, number, sighting.part == Seen::Patch(number), is_rotated).await?;
-                return Ok(sighting.id.is_some());
+                return Ok(sighting.provenance.is_some());
             }
         }
         let earlier = stored.versions.iter().filter(|version| version.created_at <= last.time);

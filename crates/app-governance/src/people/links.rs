@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::record::{SecretUid, Transfer, TransferKind};
+use crate::record::{SecretUid, Stamp, Transfer, TransferKind};
 
 /// The neighbours of each full path.
 type Edges = BTreeMap<String, BTreeSet<String>>;
@@ -15,6 +15,8 @@ pub(super) struct Links {
     moves: Edges,
     copies: Edges,
     mount_moves: Edges,
+    /// When a mount last left each path.
+    departures: BTreeMap<String, Stamp>,
     /// The moves of secrets, by the ID that each had before.
     successors: BTreeMap<SecretUid, Vec<Transfer>>,
     pub copy_destinations: BTreeSet<String>,
@@ -28,7 +30,11 @@ impl Links {
         for transfer in transfers {
             match transfer.kind {
                 TransferKind::Move => connect(&mut links.moves, &transfer),
-                TransferKind::MountMove => connect(&mut links.mount_moves, &transfer),
+                TransferKind::MountMove => {
+                    connect(&mut links.mount_moves, &transfer);
+                    let last = links.departures.entry(transfer.from.clone()).or_default();
+                    *last = transfer.at.max(*last);
+                }
                 TransferKind::Copy(_) | TransferKind::KeyCopy => {
                     connect(&mut links.copies, &transfer);
                     links.copy_destinations.insert(transfer.to.clone());
@@ -46,6 +52,11 @@ impl Links {
     /// Returns the paths that a mount may have or have had, including this one. All end with a slash.
     pub(super) fn mount_paths(&self, mount: &str) -> BTreeSet<String> {
         reachable(mount.to_owned(), |path| self.mount_moves.get(path).cloned().unwrap_or_default())
+    }
+
+    /// Whether a mount was moved away from this path after a request.
+    pub(super) fn is_left_after(&self, mount: &str, at: Stamp) -> bool {
+        self.departures.get(mount).is_some_and(|left| at.precedes(*left))
     }
 
     /// Returns the paths that a secret may have or have had, including this one.

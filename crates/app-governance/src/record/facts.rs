@@ -21,6 +21,16 @@ const SKEW_MAX: Seconds = Seconds::new(60);
 /// The random ID of a secret.
 pub type SecretUid = ByteArray<16>;
 
+/// Where the disclosed versions of a secret came from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct Provenance {
+    #[n(0)]
+    pub id: SecretUid,
+    /// Whether the vault is known to have generated their values.
+    #[n(1)]
+    pub is_generated: bool,
+}
+
 /// The position of an audit record. Its time is that of the node's own clock.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Stamp {
@@ -140,7 +150,7 @@ pub enum Disclosed {
     /// A path, and the ID of the secret that had it. Release 0.8.0 records no ID, and drops it from a row that it
     /// rewrites. Without one, a disclosure proves nothing about the secrets that are stored.
     #[n(0)]
-    Secret(#[n(0)] String, #[n(1)] Option<SecretUid>),
+    Secret(#[n(0)] String, #[n(1)] Option<Provenance>),
     /// The result of an engine's route that declares a disclosure.
     #[n(1)]
     EngineItem {

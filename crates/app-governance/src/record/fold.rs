@@ -26,7 +26,7 @@ use super::method_moves::MethodMove;
 use super::row::{Ledger, Row};
 use super::{
     AccessRecord, Acquisition, AcquisitionEvent, Credential, CredentialHistory, Disclosed, Disclosure,
-    Reader, Reading, SecretUid, Seen, Span, Stamp, TransferKind, Write, legacy,
+    Provenance, Reader, Reading, SecretUid, Seen, Span, Stamp, TransferKind, Write, legacy,
 };
 
 const LOGIN_TOKENS_MAX: usize = 65_536;
@@ -337,14 +337,18 @@ impl Fold<'_> {
             .name
             .as_ref()
             .filter(|_| record.secrets.is_empty() && record.action != Action::SecretBatchRead);
-        let batch =
-            record.secrets.iter().filter_map(|it| Some((&it.name, it.uid, Seen::Version(it.version?))));
-        for (name, uid, seen) in single.map(|name| (name, record.uid, seen)).into_iter().chain(batch) {
+        let batch = record
+            .secrets
+            .iter()
+            .filter_map(|it| Some((&it.name, it.uid, it.generated, Seen::Version(it.version?))));
+        let single = single.map(|name| (name, record.uid, record.generated, seen));
+        for (name, uid, is_generated, seen) in single.into_iter().chain(batch) {
             let path = self.full_path(name);
             if let (true, Seen::Version(version)) = (is_read, seen) {
                 self.read(path.clone(), version);
             }
-            self.disclose(Disclosed::Secret(path, uid.map(stored_uid)), seen);
+            let provenance = uid.map(|uid| Provenance { id: stored_uid(uid), is_generated });
+            self.disclose(Disclosed::Secret(path, provenance), seen);
         }
     }
 

@@ -5,7 +5,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::record::{Basis, Disclosed, GapCause, Verdict, VersionMark};
+use crate::record::{Basis, Disclosed, GapCause, Provenance, Verdict, VersionMark};
 
 const NOW: Timestamp = Timestamp::from_unix_ms(1_000_000);
 
@@ -135,8 +135,9 @@ fn release_0_8_reads_rows_with_ids_and_only_drops_the_ids() {
     let rewritten = |bytes: &[u8]| minicbor::to_vec(minicbor::decode::<Released>(bytes).unwrap()).unwrap();
     let id = SecretUid::from([7; 16]);
     let secret = |id| minicbor::to_vec(Disclosed::Secret("s".into(), id)).unwrap();
-    assert_eq!(hex::encode(secret(Some(id))), format!("820082617350{}", "07".repeat(16)));
-    assert_eq!(rewritten(&secret(Some(id))), secret(None));
+    let generated = secret(Some(Provenance { id, is_generated: true }));
+    assert_eq!(hex::encode(&generated), format!("82008261738250{}f5", "07".repeat(16)));
+    assert_eq!(rewritten(&generated), secret(None));
     let at = span(2).first;
     let moved = |ids| {
         minicbor::to_vec(Row::Transfers("a".into(), "b".into(), vec![(at, TransferKind::Move)], None, ids))

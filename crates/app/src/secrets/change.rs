@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use super::key_timeout::KeyTimeout;
 use super::next_payload::{ValueSource, check_earlier};
+use super::read::is_generated;
 use super::{CONFLICT_RETRY_TIMEOUT, ExpectedVersion, NewSecret, OpenedSecret, SecretChange, Secrets};
 use crate::error::AppError;
 use crate::ports::View;
@@ -45,6 +46,9 @@ impl Secrets {
         let id = self.envelopes.new_id();
         let aad = AssociatedData { secret_id: &id, name, version: VersionNumber::FIRST };
         let sealed = kms_timeout.of(self.envelopes.seal(&self.replica.view(), &aad, &payload)).await?;
+        if is_supplied == Some(false) {
+            audit.expect_generated(id, VersionNumber::FIRST);
+        }
         let command = Command::CreateSecret(CreateSecret {
             name: name.clone(),
             id,
@@ -61,7 +65,7 @@ impl Secrets {
             is_supplied,
         });
         let secret = changed_secret(self.replica.change(command, audit).await?)?;
-        Ok(OpenedSecret { version: secret.current, created_at: secret.updated_at, secret, payload })
+        Ok(OpenedSecret::written(secret, payload))
     }
 
     /// Updates the metadata, the value or both, and returns the updated secret.
@@ -163,6 +167,9 @@ impl Secrets {
             self.check_changed_accounts(&secret, change, (number, sealed.as_ref()), audit).await?;
             if may_leave_account(&secret, change) {
                 audit.set_retargeted();
+            }
+            if is_generated(&view, &secret, secret.current)? {
+                audit.expect_generated(secret.id, secret.current);
             }
             let update = UpdateSecret { author: audit.author(), ..update_command(&secret, change, sealed) };
             let command = match adopts {

@@ -90,7 +90,7 @@ impl Secrets {
                 return Err(Refusal::SecretNotFound.into());
             }
             let version = load_reserved(|| current_version(&view, &secret)).await?;
-            return self.serve_current(secret, &version).await;
+            return with_origin(&view, self.serve_current(secret, &version).await?);
         };
         let now = self.replica.now(&view)?;
         let load = || {
@@ -100,7 +100,7 @@ impl Secrets {
                 .ok_or(NO_SUCH_VERSION)
         };
         let version = load_reserved(load).await?;
-        self.open_version(secret, number, &version).await
+        with_origin(&view, self.open_version(secret, number, &version).await?)
     }
 
     /// Returns whether the version is retained beyond its grace period. Reading it requires a token.
@@ -130,7 +130,7 @@ impl Secrets {
                 .ok_or(NO_SUCH_VERSION)
         };
         let version = load_reserved(load).await?;
-        self.open_version(secret, number, &version).await
+        with_origin(&view, self.open_version(secret, number, &version).await?)
     }
 
     /// Decrypts one secret per permit, in order, with `None` for missing secrets. Any decryption error fails the whole
@@ -165,7 +165,7 @@ impl Secrets {
         let opened = stream::iter(stored)
             .map(|stored| async {
                 match stored? {
-                    Some(stored) => Ok(Some(self.serve_boxed(stored).await?)),
+                    Some(stored) => Ok(Some(with_origin(&view, self.serve_boxed(stored).await?)?)),
                     None => Ok(None),
                 }
             })
@@ -300,14 +300,16 @@ impl Secrets {
         version: &Version,
     ) -> Result<OpenedSecret, AppError> {
         let payload = self.envelopes.serve(&secret, secret.current, &version.sealed).await?;
-        Ok(OpenedSecret { version: secret.current, created_at: version.created_at, secret, payload })
+        let current = secret.current;
+        Ok(OpenedSecret::new(secret, current, version.created_at, payload))
     }
 
     async fn serve_boxed(&self, stored: Box<(Secret, Version)>) -> Result<OpenedSecret, AppError> {
         let (secret, version) = &*stored;
         let payload = self.envelopes.serve(secret, secret.current, &version.sealed).await?;
         let (secret, version) = *stored;
-        Ok(OpenedSecret { version: secret.current, created_at: version.created_at, secret, payload })
+        let current = secret.current;
+        Ok(OpenedSecret::new(secret, current, version.created_at, payload))
     }
 
     /// Returns `None` if the value does not match this version.
@@ -330,8 +332,22 @@ impl Secrets {
         version: &Version,
     ) -> Result<OpenedSecret, AppError> {
         let payload = self.envelopes.open(&secret, number, &version.sealed).await?;
-        Ok(OpenedSecret { secret, version: number, created_at: version.created_at, payload })
+        Ok(OpenedSecret::new(secret, number, version.created_at, payload))
     }
+}
+
+fn with_origin(view: &View, opened: OpenedSecret) -> Result<OpenedSecret, AppError> {
+    Ok(OpenedSecret { is_generated: is_generated(view, &opened.secret, opened.version)?, ..opened })
+}
+
+/// Whether the vault generated a version. That matters only if the secret rotates without a target, so the reads of
+/// other secrets need no lookup.
+pub(super) fn is_generated(view: &View, secret: &Secret, number: VersionNumber) -> Result<bool, AppError> {
+    if !secret.keeps_supplied_values() {
+        return Ok(false);
+    }
+    let found = versions::describe(&**view, &secret.name, number, secret.updated_at)?;
+    Ok(found.is_some_and(|(_, version)| version.is_supplied == Some(false)))
 }
 
 /// Loads the current version of a readable secret.

@@ -111,6 +111,7 @@ impl Secrets {
         (payload, sealed): (SecretPayload, SealedVersion),
         audit: &mut AuditContext,
     ) -> Result<Option<OpenedSecret>, AppError> {
+        audit.expect_generated(secret.id, secret.current.next());
         let command = Command::RotateSecret(RotateSecret {
             name: secret.name,
             id: secret.id,
@@ -119,15 +120,7 @@ impl Secrets {
             author: audit.author(),
         });
         match self.replica.change(command, audit).await {
-            Ok(effect) => {
-                let secret = changed_secret(effect)?;
-                Ok(Some(OpenedSecret {
-                    version: secret.current,
-                    created_at: secret.updated_at,
-                    secret,
-                    payload,
-                }))
-            }
+            Ok(effect) => Ok(Some(OpenedSecret::written(changed_secret(effect)?, payload))),
             Err(error) if error.is_race() => Ok(None),
             Err(ChangeError::Refused(Refusal::NotAutomatic)) => Ok(None),
             Err(other) => Err(other.into()),

@@ -1,13 +1,13 @@
 //! KV v2 operations, which read, delete, undelete and destroy versions by number.
 
-use hyperion_vault_audit::AuditContext;
+use hyperion_vault_audit::{AuditContext, SeenVersion};
 use hyperion_vault_core::auth::SecretsMount;
 use hyperion_vault_core::history::{History, HistorySettings, VersionMetadata, VersionState, VersionsMax};
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Operation, Principal, SecretPermit};
-use hyperion_vault_core::secret::{Secret, SecretFormat, SecretId, VersionNumber};
+use hyperion_vault_core::secret::{Secret, SecretFormat, VersionNumber};
 use hyperion_vault_core::state::command::{ChangeVersions, MetadataChange, SetHistory, Setting};
 use hyperion_vault_core::state::table::{histories, kv_mounts, meta, secrets, versions};
 use hyperion_vault_core::state::{Command, Refusal};
@@ -39,7 +39,7 @@ pub struct VersionedSecret {
 
 /// The result of looking up a version.
 pub struct FoundVersion {
-    pub secret_id: SecretId,
+    pub seen: SeenVersion,
     pub metadata: VersionMetadata,
     pub settings: HistorySettings,
     /// `None` if the version is deleted or destroyed.
@@ -135,7 +135,8 @@ impl Secrets {
             return Ok(None);
         }
         memory::reserve_values(metadata.ciphertext_bytes).await?;
-        let secret_id = secret.id;
+        let seen =
+            SeenVersion { secret: secret.id, number, is_generated: metadata.is_supplied == Some(false) };
         let rotates_in = secret.next_rotation_at.map(|at| at.since(now));
         let payload = match metadata.state(&secret, now) {
             VersionState::Current => {
@@ -145,7 +146,7 @@ impl Secrets {
             state if state.is_readable() => Some(self.open_stored(&view, secret, number).await?.payload),
             _ => None,
         };
-        Ok(Some(FoundVersion { secret_id, metadata, settings, payload, rotates_in }))
+        Ok(Some(FoundVersion { seen, metadata, settings, payload, rotates_in }))
     }
 
     /// Returns a secret's metadata and version history.

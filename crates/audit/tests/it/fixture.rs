@@ -32,8 +32,10 @@ pub(crate) fn read_event(name: &str) -> Event {
         effect: None,
         retargeted: false,
         uid: None,
+        generated: false,
         access: None,
         grants: Vec::new(),
+        dropped_grants: None,
         claimed: None,
         rights: Vec::new(),
         pass: None,
@@ -49,6 +51,7 @@ pub(crate) fn batch_read_event(secrets: &[(&str, Option<u64>)]) -> Event {
         name: (*name).to_owned(),
         version: *version,
         uid: None,
+        generated: false,
     });
     Event {
         action: Action::SecretBatchRead,

@@ -32,7 +32,7 @@ pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
     call.check_reader_address()?;
     let version = requested_version(call)?;
     let Some(found) = api.secrets.read_version(permit, version).await? else { return Ok(Reply::not_found()) };
-    call.audit.version_of(found.secret_id, found.metadata.number);
+    call.audit.set_seen(found.seen);
     let unknown = query::unknown(call.raw_query(), &["version"]);
     let unknown: Vec<&str> = unknown.iter().map(|name| &**name).collect();
     // A deleted version is a 404 with metadata, which lets clients distinguish it from a missing one.

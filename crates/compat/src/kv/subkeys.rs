@@ -34,7 +34,7 @@ pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
     };
     let found = api.secrets.read_version(permit, requested_version(call)?).await?;
     let Some(found) = found else { return Ok(Reply::not_found()) };
-    call.audit.version_of(found.secret_id, found.metadata.number);
+    call.audit.set_seen(found.seen);
     let subkeys = found.payload.as_ref().map(|payload| keys(&response::data(payload), depth)).transpose()?;
     let status = if subkeys.is_some() { 200 } else { 404 };
     Ok(Reply::json(&Subkeys { metadata: Version::new(&found), subkeys }).with_status(status))

@@ -27,7 +27,7 @@ pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
     call.check_reader_address()?;
     let Some(found) = api.secrets.read_version(permit, None).await? else { return Ok(Reply::not_found()) };
     let Some(payload) = &found.payload else { return Ok(Reply::not_found()) };
-    call.audit.version_of(found.secret_id, found.metadata.number);
+    call.audit.set_seen(found.seen);
     let data = response::data(payload);
     let configured = lease_duration(api, &data, call)?;
     let limit = found.rotates_in.map(|left| left.clamp(ROTATING_REFRESH_MIN, ROTATING_REFRESH_MAX));

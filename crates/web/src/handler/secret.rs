@@ -191,7 +191,7 @@ pub(super) async fn read_secret(
         }
         version => ui.secrets.read(permit, version).await?,
     };
-    call.audit.version_of(opened.secret.id, opened.version);
+    call.audit.set_seen(opened.seen());
     Ok(opened)
 }
 
@@ -280,9 +280,9 @@ async fn difference(
 ) -> Result<Option<Difference>, HandlerError> {
     let Some(from) = from.filter(|from| *from != current.version) else { return Ok(None) };
     let before = read_secret(ui, user, &current.secret.name, Some(from), call).await?;
-    call.audit.version_of(current.secret.id, current.version);
+    call.audit.set_seen(current.seen());
     call.audit.set_affected_versions(&current.secret.name, &[from.get(), current.version.get()]);
-    call.audit.versions_of([&before, current].map(|opened| Some(opened.id_and_version())));
+    call.audit.versions_of([&before, current].map(|opened| Some(opened.seen())));
     let was = (from.get(), &before.payload);
     let is = (current.version.get(), &current.payload);
     Ok(Some(payload::difference(was, is, is_open)))

@@ -162,7 +162,7 @@ async fn download(ui: &WebUi, user: &User, call: &mut Call) -> HandlerResult {
     call.audit.set_secrets(&names);
     let permits = names.iter().map(|name| user.principal.authorize(Action::Read, name));
     let opened = ui.secrets.read_batch(permits.collect::<Result<_, _>>()?).await?;
-    call.audit.versions_of(opened.iter().map(|opened| Some(opened.as_ref()?.id_and_version())));
+    call.audit.versions_of(opened.iter().map(|opened| Some(opened.as_ref()?.seen())));
     let file = payload::folder_as_env(opened.iter().flatten(), listed - opened.iter().flatten().count())?;
     Ok(response::secret_file(&format!("{}.env", display::folder_and_name(&folder).1), file))
 }

@@ -30,9 +30,6 @@ pub(super) struct SecretHistory {
     /// The versions that have a value, oldest first.
     pub versions: Vec<VersionMetadata>,
     pub destroyed: Vec<VersionMetadata>,
-    /// Whether the secret or its mount limits the number of past versions. The limit may once have been zero, which
-    /// also removes versions that a user supplied.
-    pub has_limit: bool,
     /// The hashes of the current version, unless it cannot be decrypted.
     pub current: Option<Digests>,
     /// The hashes of the versions that were current when an admin confirmed a finding.
@@ -94,8 +91,6 @@ impl People {
         secret: Secret,
     ) -> Result<SecretHistory, AppError> {
         let history = versions::history(&**view, &secret, self.replica.now(view)?)?;
-        let versions_max =
-            history.settings.versions_max.or(self.secret_mounts.settings(&caller.mount)?.versions_max);
         let applied = history.versions.into_iter().filter(|version| version.number <= secret.current);
         let (destroyed, versions) = applied.partition(|version| version.is_destroyed);
         let name = secret.name.visible().to_string();
@@ -105,7 +100,6 @@ impl People {
             secret,
             versions,
             destroyed,
-            has_limit: versions_max.is_some(),
             current: None,
             confirmed: BTreeMap::new(),
             is_seen: false,
@@ -157,22 +151,16 @@ impl SecretHistory {
 
     /// Whether a rotation has made this version's value useless. A value that a user supplied was issued elsewhere, and
     /// stays valid there unless the vault changes it in a rotation target.
-    pub(super) fn was_rotated(&self, number: u64, has_same_target: bool) -> bool {
-        let later = || self.history().filter(|version| version.number.get() > number);
-        let only_rotated_since = later().all(|version| !version.may_be_supplied());
-        let has_target = self.secret.target.is_some();
-        let is_controlled = match self.metadata(number) {
-            Some(seen) if seen.may_be_supplied() => has_target && only_rotated_since,
-            // A later version may repeat its value, and only a stored one can be compared.
-            Some(seen) => !seen.is_destroyed || only_rotated_since,
-            // Without a limit, a supplied version is never pruned in favour of a generated one.
-            None => only_rotated_since && (has_target || !self.has_limit),
-        };
+    pub(super) fn was_rotated(&self, number: u64, was_generated: bool, has_same_target: bool) -> bool {
+        let is_generated = was_generated || self.metadata(number).is_some_and(|seen| !seen.may_be_supplied());
         // Only this format can have had a target.
         let is_same_account = self.secret.format != SecretFormat::UserPass || has_same_target;
+        // A later version that a user supplied may repeat the value.
+        let mut later = self.history().filter(|version| version.number.get() > number).peekable();
         self.secret.kind == SecretKind::Automatic
-            && is_controlled
+            && (is_generated || self.secret.target.is_some())
             && is_same_account
-            && later().any(|version| !version.may_be_supplied())
+            && later.peek().is_some()
+            && later.all(|version| !version.may_be_supplied())
     }
 }

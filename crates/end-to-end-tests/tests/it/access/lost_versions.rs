@@ -5,6 +5,7 @@ use hyperion_vault_fixtures::prerequisite::require;
 use reqwest::Method;
 use serde_json::{Value, json};
 
+use super::offboarding::{items, offboard};
 use super::{get, get_as, log_in, post, user, with_userpass};
 use crate::backup::{backup, restore_whole};
 use crate::engines;
@@ -161,6 +162,58 @@ async fn a_deleted_copy_without_history_is_listed() {
     assert_eq!(office.offboard(["copy"]).await, [Some("missing".to_owned())]);
 }
 
+/// Regression test: a typed value that a limit had displaced counted as rotated once the limit was gone.
+#[tokio::test]
+async fn a_rotation_settles_only_the_generated_ones_of_the_versions_that_are_gone() {
+    let office = Office::open().await;
+    let Office { vault, ada } = &office;
+    let update = async |name: &str, change| {
+        vault.expect(Method::PUT, &format!("/v1/secrets/{name}"), change, 200).await;
+    };
+    let send_as_ada = async |method, path: &str, body: Value| {
+        let request = vault.request(method, path).bearer_auth(ada);
+        let request = if body.is_null() { request } else { request.json(&body) };
+        assert!(request.send().await.unwrap().status().is_success(), "{path}");
+    };
+    send_as_ada(Method::POST, "/v1/secrets", automatic("created")).await;
+    for name in ["typed", "read", "compat", "batch", "rotated", "described"] {
+        let mut secret = automatic(name);
+        if name == "typed" {
+            secret["value"] = json!(KNOWN);
+        }
+        post(vault, "secrets", secret).await;
+    }
+    for path in ["secrets/typed", "secrets/read", "secret/data/compat"] {
+        get_as(vault, ada, path).await;
+    }
+    send_as_ada(Method::POST, "/v1/batch/secrets", json!({"names": ["typed", "batch"]})).await;
+    send_as_ada(Method::POST, "/v1/secrets/rotated/rotate", Value::Null).await;
+    send_as_ada(Method::PUT, "/v1/secrets/described", json!({"description": "by Ada"})).await;
+
+    for name in ["typed", "created", "read", "compat", "batch", "rotated", "described"] {
+        update(name, json!({"versions_max": 0})).await;
+        post(vault, &format!("secrets/{name}/rotate"), json!({})).await;
+        update(name, json!({"versions_max": null})).await;
+        assert_eq!(office.is_settled(&format!("/secret/{name}")).await, name != "typed", "{name}");
+    }
+}
+
+/// Regression test: the value counted as rotated while the vault still accepted it as a later version.
+#[tokio::test]
+async fn a_rotation_does_not_settle_a_value_that_a_later_version_repeats() {
+    let office = Office::open().await;
+    let vault = &office.vault;
+    let value = post(vault, "secrets", automatic("db")).await["value"].take();
+    office.show_ada("db").await;
+    for change in [json!({"versions_max": 5}), json!({"value": value}), json!({"grace_period_secs": 3600})] {
+        vault.expect(Method::PUT, "/v1/secrets/db", change, 200).await;
+    }
+    post(vault, "secrets/db/rotate", json!({})).await;
+
+    assert_eq!(post(vault, "secrets/db/verify", json!({"value": value})).await["valid"], true);
+    assert!(!office.is_settled("/secret/db").await);
+}
+
 /// Regression test: rotating an older secret of the same name settled the purged one.
 #[tokio::test]
 async fn an_undeleted_namesake_does_not_settle_a_purged_secret() {
@@ -205,6 +258,40 @@ async fn a_mount_that_is_moved_to_the_path_of_a_disabled_one_does_not_settle_its
 
     assert!(!office.is_settled("/old/db").await);
     assert!(office.is_settled("/old/read-later").await);
+}
+
+/// Regression test: a key of a disabled mount was not listed, and one of an earlier mount at its path was to be rotated.
+#[tokio::test]
+async fn an_engine_that_left_the_path_before_the_read_does_not_stand_in_for_a_disabled_one() {
+    let office = Office::open().await;
+    let vault = &office.vault;
+    for destination in ["earlier", "later"] {
+        let path = format!("was-{destination}");
+        let export = format!("{path}/export/encryption-key/k");
+        let create = async || {
+            engines::mount(vault, &path, "transit").await;
+            post(vault, &format!("{path}/keys/k"), json!({"exportable": true})).await;
+        };
+        create().await;
+        if destination == "earlier" {
+            office.remount(&path, destination).await;
+            create().await;
+            get_as(vault, &office.ada, &export).await;
+            vault.expect(Method::DELETE, &format!("/v1/sys/mounts/{path}"), Value::Null, 204).await;
+        } else {
+            get_as(vault, &office.ada, &export).await;
+            office.remount(&path, destination).await;
+        }
+    }
+
+    let expected = [
+        "/earlier/keys/k unverified manual",
+        "/later/keys/k current rotate",
+        "/was-earlier/keys/k unverified manual",
+    ];
+    let mut listed = items(&offboard(vault).await);
+    listed.sort();
+    assert_eq!(listed, expected);
 }
 
 #[tokio::test]

@@ -18,7 +18,7 @@ use crate::vault::Vault;
 
 const EPISODES: usize = 4;
 const STEPS: usize = 24;
-const PEOPLE: usize = 3;
+const PEOPLE: usize = 4;
 /// There are few names, so that they get reused.
 const NAMES: usize = 2;
 const VENDOR: &str = "vendor-";
@@ -84,9 +84,13 @@ impl<'a> Episode<'a> {
     }
 
     async fn play(&mut self, kinds: usize) {
-        let first = (format!("{}a", self.label), format!("{}/0", self.label));
-        self.create(&first, None).await;
-        self.read(&first).await;
+        // Random steps alone rarely show anyone a vendor's value.
+        for (mount, value) in
+            [(format!("{}a", self.label), None), ("secret".to_owned(), Some(VENDOR.to_owned()))]
+        {
+            let first = (mount, format!("{}/0", self.label));
+            assert!(self.create(&first, value).await && self.read(&first).await);
+        }
         self.backups.push(backup(self.vault).await);
         for step in 0..STEPS {
             let kind = self.rng.usize(..kinds);
@@ -96,6 +100,7 @@ impl<'a> Episode<'a> {
         }
         for location in self.stored().await.into_keys() {
             self.rotate(&location).await;
+            assert!(self.change(Method::PUT, &location, "?", json!({"versions_max": null})).await);
         }
         self.check().await;
     }
@@ -172,10 +177,14 @@ impl<'a> Episode<'a> {
         stored
     }
 
-    async fn create(&self, (mount, name): &Location, value: Option<String>) -> bool {
+    async fn create(&mut self, (mount, name): &Location, value: Option<String>) -> bool {
         let mut body = json!({"name": name, "kind": "automatic", "rotation_interval_secs": 86_400, "grace_period_secs": 0});
         if let Some(value) = value {
             body["value"] = json!(value);
+        }
+        // Such a secret keeps no trace of a typed value.
+        if self.rng.bool() {
+            body["versions_max"] = json!(0);
         }
         self.call(Method::POST, &format!("secrets?mount={mount}"), body).await
     }

@@ -154,9 +154,7 @@ async fn open(
     let opened = ui.secrets.read_batch(permits).await?;
     match purpose {
         Purpose::Compare => call.audit.detail(NOT_REVEALED),
-        Purpose::Reveal => {
-            call.audit.versions_of(opened.iter().map(|it| Some(it.as_ref()?.id_and_version())))
-        }
+        Purpose::Reveal => call.audit.versions_of(opened.iter().map(|it| Some(it.as_ref()?.seen()))),
     }
     for (secret, opened) in batch.iter_mut().zip(opened) {
         secret.values = opened.iter().flat_map(|opened| values(&opened.payload)).collect();
