@@ -225,7 +225,9 @@ impl AccessRecord {
         let damaged = GapCause::Damaged(self.parts.peers.own_id());
         gaps.extend(facts::salvaged_at(&*store.view)?.map(|at| Gap::new(Timestamp::EPOCH, at, damaged)));
         gaps.sort();
-        Ok(Coverage { since, gaps, unreachable, acknowledgements: store.acknowledgements()? })
+        let entry = |row| if let Row::Acknowledgement(id, one) = row { Some((id, one)) } else { None };
+        let acknowledgements = BTreeMap::from_iter(store.select(&store.id(Table::Acknowledgements), entry)?);
+        Ok(Coverage { since, gaps, unreachable, acknowledgements })
     }
 
     /// Stores the gaps that removed nodes have left. Until it is stored, such a gap ends at the present time and keeps

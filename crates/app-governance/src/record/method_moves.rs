@@ -19,6 +19,7 @@ use hyperion_vault_core::state::table::identities::{self, UniqueKey};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use minicbor::{Decode, Encode};
 
+use super::query::Recorded;
 use super::row::Row;
 use super::store::{Store, Table};
 use super::{Acquisition, Credential, CredentialHistory, Disclosure, Reader, Span, Stamp};
@@ -70,12 +71,86 @@ pub(super) struct MethodMoves {
     paths: BTreeMap<Accessor, String>,
 }
 
+impl Recorded {
+    /// Returns every [`Reader::Login`], including former names and deleted people.
+    pub fn logins(&self) -> Result<Vec<Reader>, AppError> {
+        let table = self.store.id(Table::Logins);
+        let recorded =
+            self.store.select(&table, |row| if let Row::Login(one) = row { Some(one) } else { None })?;
+        if self.methods.moves.is_empty() {
+            return Ok(recorded);
+        }
+        let mut logins = BTreeSet::new();
+        for reader in recorded {
+            let Reader::Login { name, entity } = reader else { continue };
+            let names = self.methods.names_of_login(&self.store, &name, entity)?;
+            logins.extend(names.into_iter().map(|name| Reader::Login { name, entity }));
+        }
+        Ok(Vec::from_iter(logins))
+    }
+
+    pub fn disclosures(&self, reader: &Reader) -> Result<Vec<Disclosure>, AppError> {
+        if self.methods.moves.is_empty() {
+            return self.store.disclosures(reader);
+        }
+        let mut all = Vec::new();
+        for former in self.methods.former_readers(reader) {
+            for mut disclosure in self.store.disclosures(&former)? {
+                disclosure.parts.retain(|(_, span)| self.methods.is_same_reader(&former, *span, reader));
+                all.extend(
+                    (!disclosure.parts.is_empty())
+                        .then(|| Disclosure { reader: reader.clone(), ..disclosure }),
+                );
+            }
+        }
+        Ok(all)
+    }
+
+    pub fn acquisitions(&self, reader: &Reader) -> Result<Vec<Acquisition>, AppError> {
+        if self.methods.moves.is_empty() {
+            return self.store.acquisitions(reader);
+        }
+        let mut all = BTreeMap::<_, Vec<_>>::new();
+        for former in self.methods.former_readers(reader) {
+            for Acquisition { credential, events, .. } in self.store.acquisitions(&former)? {
+                for event in events {
+                    let span = Span { first: event.since, last: event.at };
+                    if self.methods.is_same_reader(&former, span, reader) {
+                        for current in self.methods.current_credentials(&credential, span) {
+                            all.entry(current).or_default().push(event);
+                        }
+                    }
+                }
+            }
+        }
+        all.values_mut().for_each(|events| events.sort_by_key(|event| event.at));
+        let acquisition = |(credential, events)| Acquisition { reader: reader.clone(), credential, events };
+        Ok(all.into_iter().map(acquisition).collect())
+    }
+
+    /// The history is empty if nothing is recorded.
+    pub fn credential(&self, credential: &Credential) -> Result<CredentialHistory, AppError> {
+        let Some(name) = credential.at_method().filter(|_| !self.methods.moves.is_empty()) else {
+            return self.store.credential(credential);
+        };
+        let mut all = CredentialHistory::default();
+        for former in self.methods.former_names(name) {
+            let history = self.store.credential(&credential.renamed(former.clone()))?;
+            let is_own = |at: &Stamp| self.methods.current_name(&former, *at) == name;
+            all.writes.extend(history.writes.into_iter().filter(|write| is_own(&write.at)));
+            all.changed_by_user = all.changed_by_user.max(history.changed_by_user.filter(is_own));
+            all.last_used = all.last_used.max(history.last_used.filter(is_own));
+        }
+        all.writes.sort_by_key(|write| write.at);
+        Ok(all)
+    }
+}
+
 impl MethodMoves {
     pub(super) fn load(store: &Store) -> Result<MethodMoves, AppError> {
-        let rows = store.all(&store.id(Table::MethodMoves))?.into_iter();
-        let mut moves = Vec::from_iter(
-            rows.filter_map(|row| if let Row::MethodMove(one) = row { Some(one) } else { None }),
-        );
+        let table = store.id(Table::MethodMoves);
+        let mut moves =
+            store.select(&table, |row| if let Row::MethodMove(one) = row { Some(one) } else { None })?;
         if moves.is_empty() {
             return Ok(MethodMoves::default());
         }
@@ -93,78 +168,6 @@ impl MethodMoves {
             last = Some(row.mount);
         }
         Ok(MethodMoves { moves, enabled, paths })
-    }
-
-    pub(super) fn logins(&self, store: &Store, recorded: Vec<Reader>) -> Result<Vec<Reader>, AppError> {
-        if self.moves.is_empty() {
-            return Ok(recorded);
-        }
-        let mut logins = BTreeSet::new();
-        for reader in recorded {
-            let Reader::Login { name, entity } = reader else { continue };
-            let names = self.names_of_login(store, &name, entity)?;
-            logins.extend(names.into_iter().map(|name| Reader::Login { name, entity }));
-        }
-        Ok(Vec::from_iter(logins))
-    }
-
-    pub(super) fn disclosures(&self, store: &Store, reader: &Reader) -> Result<Vec<Disclosure>, AppError> {
-        if self.moves.is_empty() {
-            return store.disclosures(reader);
-        }
-        let mut all = Vec::new();
-        for former in self.former_readers(reader) {
-            for mut disclosure in store.disclosures(&former)? {
-                disclosure.parts.retain(|(_, span)| self.is_same_reader(&former, *span, reader));
-                all.extend(
-                    (!disclosure.parts.is_empty())
-                        .then(|| Disclosure { reader: reader.clone(), ..disclosure }),
-                );
-            }
-        }
-        Ok(all)
-    }
-
-    pub(super) fn acquisitions(&self, store: &Store, reader: &Reader) -> Result<Vec<Acquisition>, AppError> {
-        if self.moves.is_empty() {
-            return store.acquisitions(reader);
-        }
-        let mut all = BTreeMap::<_, Vec<_>>::new();
-        for former in self.former_readers(reader) {
-            for Acquisition { credential, events, .. } in store.acquisitions(&former)? {
-                for event in events {
-                    let span = Span { first: event.since, last: event.at };
-                    if self.is_same_reader(&former, span, reader) {
-                        for current in self.current_credentials(&credential, span) {
-                            all.entry(current).or_default().push(event);
-                        }
-                    }
-                }
-            }
-        }
-        all.values_mut().for_each(|events| events.sort_by_key(|event| event.at));
-        let acquisition = |(credential, events)| Acquisition { reader: reader.clone(), credential, events };
-        Ok(all.into_iter().map(acquisition).collect())
-    }
-
-    pub(super) fn credential(
-        &self,
-        store: &Store,
-        credential: &Credential,
-    ) -> Result<CredentialHistory, AppError> {
-        let Some(name) = credential.at_method().filter(|_| !self.moves.is_empty()) else {
-            return store.credential(credential);
-        };
-        let mut all = CredentialHistory::default();
-        for former in self.former_names(name) {
-            let history = store.credential(&credential.renamed(former.clone()))?;
-            let is_own = |at: &Stamp| self.current_name(&former, *at) == name;
-            all.writes.extend(history.writes.into_iter().filter(|write| is_own(&write.at)));
-            all.changed_by_user = all.changed_by_user.max(history.changed_by_user.filter(is_own));
-            all.last_used = all.last_used.max(history.last_used.filter(is_own));
-        }
-        all.writes.sort_by_key(|write| write.at);
-        Ok(all)
     }
 
     pub(super) fn current_reader(&self, reader: Reader, at: Stamp) -> Reader {

@@ -33,7 +33,7 @@ pub struct Recorded {
     pub coverage: Coverage,
     pub(super) store: Store,
     moves: Arc<OnceLock<Moves>>,
-    methods: Arc<MethodMoves>,
+    pub(super) methods: Arc<MethodMoves>,
     skew_ms: u64,
     misdated_until: Timestamp,
 }
@@ -81,11 +81,8 @@ impl Store {
     }
 
     pub(super) fn acquisitions(&self, reader: &Reader) -> Result<Vec<Acquisition>, AppError> {
-        let rows = self.all(&self.id(Table::Acquisitions).and(reader)?)?;
-        Ok(rows
-            .into_iter()
-            .filter_map(|row| if let Row::Acquisition(one) = row { Some(one) } else { None })
-            .collect())
+        let prefix = self.id(Table::Acquisitions).and(reader)?;
+        self.select(&prefix, |row| if let Row::Acquisition(one) = row { Some(one) } else { None })
     }
 
     pub(super) fn credential(&self, credential: &Credential) -> Result<CredentialHistory, AppError> {
@@ -97,34 +94,10 @@ impl Store {
 }
 
 impl Recorded {
-    /// Returns every [`Reader::Login`], including former names and deleted people.
-    pub fn logins(&self) -> Result<Vec<Reader>, AppError> {
-        let rows = self.store.all(&self.store.id(Table::Logins))?;
-        let logins =
-            rows.into_iter().filter_map(|row| if let Row::Login(one) = row { Some(one) } else { None });
-        self.methods.logins(&self.store, logins.collect())
-    }
-
     /// Returns the entities as which an account has logged in, including deleted ones.
     pub fn entities_of(&self, account: &AccountId) -> Result<Vec<IdentityId>, AppError> {
-        let rows = self.store.all(&self.store.id(Table::Accounts).and(account_hash(account))?)?;
-        Ok(rows
-            .into_iter()
-            .filter_map(|row| if let Row::Account(_, id) = row { Some(id) } else { None })
-            .collect())
-    }
-
-    pub fn disclosures(&self, reader: &Reader) -> Result<Vec<Disclosure>, AppError> {
-        self.methods.disclosures(&self.store, reader)
-    }
-
-    pub fn acquisitions(&self, reader: &Reader) -> Result<Vec<Acquisition>, AppError> {
-        self.methods.acquisitions(&self.store, reader)
-    }
-
-    /// The history is empty if nothing is recorded.
-    pub fn credential(&self, credential: &Credential) -> Result<CredentialHistory, AppError> {
-        self.methods.credential(&self.store, credential)
+        let prefix = self.store.id(Table::Accounts).and(account_hash(account))?;
+        self.store.select(&prefix, |row| if let Row::Account(_, id) = row { Some(id) } else { None })
     }
 
     /// Returns all recorded transfers, oldest first.
@@ -178,11 +151,10 @@ impl Recorded {
             else {
                 continue;
             };
-            let rows = store.all(&store.id(Table::Readings).and(&period.path)?)?;
-            let named = rows
-                .into_iter()
-                .filter_map(|row| if let Row::Reading(_, one) = row { Some(one) } else { None });
-            for reading in named.chain(tokenless) {
+            let prefix = store.id(Table::Readings).and(&period.path)?;
+            let named =
+                store.select(&prefix, |row| if let Row::Reading(_, one) = row { Some(one) } else { None })?;
+            for reading in named.into_iter().chain(tokenless) {
                 let Some(span) = period.clip(reading.span) else { continue };
                 let reader = self.methods.current_reader(reading.reader, span.last);
                 let reading = Reading { reader, span, ..reading };

@@ -86,9 +86,9 @@ impl AccessRecord {
 fn ended(store: &Store, now: Timestamp, has_all_facts: bool) -> Result<Vec<Ended>, AppError> {
     let live = live_accessors(store)?;
     let mut ended = Vec::new();
-    for_each(store, Table::Credentials, |row| {
-        let Row::Credential(credential, history, _) = row else { return Ok(()) };
-        let (Credential::Token(name) | Credential::SecretId(name)) = &credential else { return Ok(()) };
+    for row in store.scan(&store.id(Table::Credentials)) {
+        let Row::Credential(credential, history, _) = row? else { continue };
+        let (Credential::Token(name) | Credential::SecretId(name)) = &credential else { continue };
         let accessor = Accessor::parse(name);
         // The name of a named token can look like an accessor.
         let named = TokenName::parse(name).ok().map(|name| tokens::get(&AsStored(&*store.view), &name));
@@ -107,8 +107,7 @@ fn ended(store: &Store, now: Timestamp, has_all_facts: bool) -> Result<Vec<Ended
         {
             ended.push(Ended { credential, is_named, keeps_creator });
         }
-        Ok(())
-    })?;
+    }
     Ok(ended)
 }
 
@@ -142,11 +141,12 @@ fn surplus_certificates(store: &Store, now: Timestamp) -> Result<Vec<Id>, AppErr
     let mut surplus = Vec::new();
     let mut owner = None;
     let mut kept = BTreeMap::new();
-    for_each(store, Table::Certificates, |row| {
+    for row in store.scan(&store.id(Table::Certificates)) {
+        let row = row?;
         let id = store.id_of(&row)?;
         let Row::Disclosure(Disclosure { reader, what: Disclosed::Certificate { expires_at, .. }, .. }) = row
         else {
-            return Ok(());
+            continue;
         };
         if owner.as_ref() != Some(&reader) {
             owner = Some(reader);
@@ -157,18 +157,6 @@ fn surplus_certificates(store: &Store, now: Timestamp) -> Result<Vec<Id>, AppErr
             let has_room = surplus.len() < FOUND_MAX;
             surplus.extend(kept.pop_first().map(|(_, id)| id).filter(|_| has_room));
         }
-        Ok(())
-    })?;
-    Ok(surplus)
-}
-
-fn for_each(
-    store: &Store,
-    table: Table,
-    mut visit: impl FnMut(Row) -> Result<(), AppError>,
-) -> Result<(), AppError> {
-    for row in store.scan(&store.id(table)) {
-        visit(row?)?;
     }
-    Ok(())
+    Ok(surplus)
 }

@@ -5,7 +5,7 @@
 //!
 //! Field and variant numbers are stored, and must never be reused.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_audit::AuditContext;
@@ -15,7 +15,7 @@ use minicbor::bytes::ByteArray;
 use minicbor::{Decode, Encode};
 
 use super::row::Row;
-use super::store::{Store, Table};
+use super::store::Table;
 use super::{AccessRecord, Coverage, PAGE_WAIT};
 
 /// Who made a confirmation or acknowledgement, and when. A withdrawal is stored as a later sign-off instead of deleting
@@ -98,16 +98,6 @@ pub(crate) struct Confirmation {
     pub basis: Basis,
     #[n(5)]
     pub sign_off: SignOff,
-}
-
-impl Store {
-    /// Returns the acknowledgements by the ID of their gap, including withdrawn ones.
-    pub(super) fn acknowledgements(&self) -> Result<BTreeMap<String, SignOff>, AppError> {
-        let rows = self.all(&self.id(Table::Acknowledgements))?.into_iter();
-        Ok(rows
-            .filter_map(|row| if let Row::Acknowledgement(id, one) = row { Some((id, one)) } else { None })
-            .collect())
-    }
 }
 
 impl AccessRecord {

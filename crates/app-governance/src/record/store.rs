@@ -164,6 +164,11 @@ impl Store {
         self.scan(prefix).collect()
     }
 
+    /// Returns what `pick` takes from the rows with this prefix.
+    pub(super) fn select<T>(&self, prefix: &Id, pick: fn(Row) -> Option<T>) -> Result<Vec<T>, AppError> {
+        self.scan(prefix).filter_map(|row| row.map(pick).transpose()).collect()
+    }
+
     pub(super) fn scan(&self, prefix: &Id) -> impl Iterator<Item = Result<Row, AppError>> {
         Scan::new(move |last, limit| facts::page(&*self.view, &prefix.bytes, last, limit))
             .map(move |fact| self.open(&fact?))
