@@ -267,11 +267,7 @@ impl Exposure {
 pub(super) fn coverage_gaps(coverage: &Coverage, since: Option<Timestamp>) -> Vec<String> {
     let silent =
         coverage.unreachable.iter().map(|node| format!("node {node} did not respond; try again later"));
-    let lost = coverage
-        .lost_nodes(since.unwrap_or_default())
-        .into_iter()
-        .map(|node| format!("node {node} was removed or lost its audit log; search your copy of that log"));
-    silent.chain(lost).chain(coverage.doubts(since)).collect()
+    silent.chain(coverage.doubts(since)).collect()
 }
 
 impl People {

@@ -63,12 +63,6 @@ pub struct Coverage {
 }
 
 impl Coverage {
-    /// Whether the record has every request from `since` until now.
-    #[must_use]
-    pub fn covers(&self, since: Timestamp) -> bool {
-        self.unreachable.is_empty() && self.complete_since().is_some_and(|start| start <= since)
-    }
-
     /// Returns the end of the last gap, or the start of the record if it has no gaps.
     #[must_use]
     pub fn complete_since(&self) -> Option<Timestamp> {
@@ -107,25 +101,15 @@ impl Coverage {
         self.gaps_after(since).filter(|gap| self.acknowledgement(gap).is_none())
     }
 
-    /// Returns the nodes that were removed or lost their log, and whose gap reaches past `since` and is not
-    /// acknowledged.
-    #[must_use]
-    pub fn lost_nodes(&self, since: Timestamp) -> Vec<u64> {
-        let nodes = self.unacknowledged(since).filter_map(|gap| match gap.cause {
-            GapCause::LostLog(node) => Some(node),
-            GapCause::Expired(_) | GapCause::Damaged(_) | GapCause::OtherCluster => None,
-        });
-        Vec::from_iter(BTreeSet::from_iter(nodes))
-    }
-
     /// Returns a warning for each unacknowledged gap after `since`, followed by one that says since when the record is
-    /// complete. The caller reports [`Coverage::unreachable`] and [`Coverage::lost_nodes`] itself.
+    /// complete. The caller reports [`Coverage::unreachable`] itself.
     #[must_use]
     pub fn doubts(&self, since: Option<Timestamp>) -> Vec<String> {
         let Some(complete) = self.complete_since() else { return vec![NO_RECORD.to_owned()] };
         let since = since.unwrap_or_default();
         let gaps: Vec<_> = self.unacknowledged(since).collect();
-        let mut doubts: Vec<_> = gaps.iter().filter_map(|gap| gap.describe()).collect();
+        let mut doubts: Vec<_> = gaps.iter().map(|gap| gap.describe()).collect();
+        doubts.dedup();
         let is_too_young =
             Timestamp::EPOCH < since && since < complete && self.gaps_after(since).next().is_none();
         if !gaps.is_empty() || is_too_young {
@@ -195,10 +179,10 @@ impl Gap {
         }
     }
 
-    fn describe(&self) -> Option<String> {
+    fn describe(&self) -> String {
         let period = self.period();
-        Some(match self.cause {
-            GapCause::LostLog(_) => return None,
+        match self.cause {
+            GapCause::LostLog(_) => format!("{}; search your copy of that log", self.cause.describe()),
             GapCause::Expired(node) => format!(
                 "node {node} no longer had all its audit records from {period}; search your copy of that log"
             ),
@@ -208,7 +192,7 @@ impl Gap {
             GapCause::OtherCluster => format!(
                 "the restored backup lacks the requests {period}; search the logs of the cluster that the backup came from"
             ),
-        })
+        }
     }
 }
 

@@ -215,7 +215,12 @@ async fn missing_records_are_a_gap() {
         assert_eq!(process.seen_by_ada().await, ["/secret/folded"]);
         let coverage = process.current().await.coverage;
         assert_eq!(Vec::from_iter(coverage.gaps.iter().map(|gap| gap.cause)), [cause]);
-        assert!(!coverage.covers(lost_at) && coverage.covers(machine.clock.now()));
+        let complete_since = coverage.complete_since().unwrap();
+        assert!(
+            coverage.unreachable.is_empty()
+                && lost_at < complete_since
+                && complete_since <= machine.clock.now()
+        );
     }
 }
 
