@@ -53,13 +53,8 @@ pub struct Confirmed {
 
 impl Confirmations {
     pub(super) fn load(recorded: &Recorded, names: &Names, links: &Links) -> Result<Confirmations, AppError> {
-        let mut all = Vec::new();
-        for person in names.record_keys() {
-            all.extend(recorded.confirmations(&person)?);
-        }
-        all.sort_by(|one, other| one.sign_off.cmp(&other.sign_off));
         let mut by_item = BTreeMap::<_, BTreeMap<_, Vec<_>>>::new();
-        for confirmation in all {
+        for confirmation in recorded.confirmations(names.record_keys())? {
             let items = match confirmation.basis.current {
                 Some(_) => links.secret_paths(&confirmation.item),
                 None => BTreeSet::from([confirmation.item.clone()]),

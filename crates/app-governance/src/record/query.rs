@@ -120,15 +120,21 @@ impl Recorded {
         Ok(transfers)
     }
 
-    /// Returns the confirmations about a person, including withdrawn ones.
-    pub(crate) fn confirmations(&self, person: &str) -> Result<Vec<Confirmation>, AppError> {
-        let rows = self.store.all(&self.store.id(Table::Confirmations).and(person)?)?.into_iter();
-        let current = rows.filter_map(|row| {
-            let Row::Confirmation(one) = row else { return None };
-            let at = Stamp { time: one.sign_off.at, ..Stamp::default() };
-            Some(Confirmation { item: self.methods.current_path(one.item, at), ..one })
-        });
-        Ok(current.collect())
+    /// Returns the confirmations under any of a person's keys, oldest first, including withdrawn ones.
+    pub(crate) fn confirmations(
+        &self,
+        keys: impl Iterator<Item = String>,
+    ) -> Result<Vec<Confirmation>, AppError> {
+        let mut all = Vec::new();
+        for key in keys {
+            for row in self.store.scan(&self.store.id(Table::Confirmations).and(key)?) {
+                let Row::Confirmation(one) = row? else { continue };
+                let at = Stamp { time: one.sign_off.at, ..Stamp::default() };
+                all.push(Confirmation { item: self.methods.current_path(one.item, at), ..one });
+            }
+        }
+        all.sort_by(|one, other| one.sign_off.cmp(&other.sign_off));
+        Ok(all)
     }
 
     /// Returns the time since which the vault has kept the evidence that a rotation made an earlier value useless. If

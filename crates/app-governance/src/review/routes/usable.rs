@@ -229,11 +229,7 @@ impl UsableCredentials {
         let tokens = self.tokens.iter().filter(|it| !it.is_certain);
         let doubtful =
             Vec::from_iter(logins.chain(tokens.map(|it| (Credential::Token(it.name.clone()), it.at))));
-        let mut all = Vec::new();
-        for person in names.record_keys().filter(|_| !doubtful.is_empty()) {
-            all.extend(recorded.confirmations(&person)?);
-        }
-        all.sort_by(|one, other| one.sign_off.cmp(&other.sign_off));
+        let all = recorded.confirmations(names.record_keys().filter(|_| !doubtful.is_empty()))?;
         let latest = BTreeMap::from_iter(all.iter().map(|one| (&one.item, one)));
         let holds = |one: &&Confirmation, at: Timestamp| {
             !one.sign_off.is_withdrawn && one.verdict == Verdict::Unknown && one.basis.seen_at == Some(at)
