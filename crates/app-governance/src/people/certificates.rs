@@ -13,7 +13,7 @@ use hyperion_vault_engine::{Authority, Engine, REVOCATION_BATCH_MAX, Requester};
 use super::disclosures::Disclosures;
 use super::engine_items::describing_route;
 use super::evidence::Evidence;
-use super::exposure::{Item, Place, State, Step};
+use super::exposure::{Item, Place, State};
 use super::{Names, People};
 use crate::record::Stamp;
 
@@ -157,7 +157,7 @@ impl People {
             let Some(engine) = signer.filter(|_| !is_revoked) else { continue };
             let place = place(Some(&**engine), path, serial);
             let kind = format!("{} certificate for {}", engine.kind(), found.subject);
-            items.push(Item::new(place, kind, found.at.time, (State::Current, Step::Manual, UNSTORED)));
+            items.push(Item::manual(place, &kind, found.at.time, State::Current, UNSTORED));
         }
         Ok(items)
     }
@@ -170,12 +170,7 @@ impl People {
 
     fn unreadable_item(&self, (mount, _): Mount<'_>, key: &str, at: Timestamp) -> Item {
         let place = place(self.engines.of_kind(mount.kind), &mount.path, key);
-        Item::new(
-            place,
-            format!("{} certificates", mount.kind),
-            at,
-            (State::Unverified, Step::Manual, UNREADABLE),
-        )
+        Item::manual(place, &format!("{} certificates", mount.kind), at, State::Unverified, UNREADABLE)
     }
 }
 

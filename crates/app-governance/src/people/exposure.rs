@@ -146,6 +146,17 @@ impl Item {
         }
     }
 
+    /// Returns an item that a clean-up leaves to the admin.
+    pub(super) fn manual(
+        place: Place,
+        kind: &str,
+        at: Timestamp,
+        state: State,
+        advice: &'static str,
+    ) -> Item {
+        Item::new(place, kind.to_owned(), at, (state, Step::Manual, advice))
+    }
+
     #[must_use]
     pub fn id(&self) -> String {
         self.place.id()

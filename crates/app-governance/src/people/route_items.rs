@@ -62,12 +62,7 @@ impl People {
                     mounts.iter().find(|mount| mount.id() == project.folder.mount()).map(|mount| {
                         let place =
                             Place::Project(FullPath::of(mount.path(), project.folder.as_str()).to_string());
-                        Item::new(
-                            place,
-                            "owned project".to_owned(),
-                            now,
-                            (State::Unverified, Step::Manual, OWNER),
-                        )
+                        Item::manual(place, "owned project", now, State::Unverified, OWNER)
                     })
                 }
                 Source::Credential(_, created) => self.credential_item(&created.credential)?,

@@ -7,7 +7,7 @@ use hyperion_vault_app::state::scan::scan_settings;
 use hyperion_vault_core::auth::{ClusterSetting, SettingKind};
 use hyperion_vault_core::notification::Destination;
 
-use super::exposure::{Item, Place, State, Step};
+use super::exposure::{Item, Place, State};
 use super::{Names, People};
 use crate::review::routes::holdings::{Holdings, outside_path};
 
@@ -27,13 +27,8 @@ impl People {
                 && destination.added_by.as_ref().is_some_and(|author| names.has_login(author.as_str()))
             {
                 let place = Place::route(&format!("admin/notifications/{}", row.name));
-                let assessment = (State::Unverified, Step::Manual, DESTINATION);
-                items.push(Item::new(
-                    place,
-                    "notification destination".to_owned(),
-                    row.created_at,
-                    assessment,
-                ));
+                let kind = "notification destination";
+                items.push(Item::manual(place, kind, row.created_at, State::Unverified, DESTINATION));
             }
         }
         Ok(items)
@@ -50,8 +45,8 @@ impl People {
                 (false, true) => (State::Missing, MISSING),
                 (false, false) => continue,
             };
-            let kind = kind.unwrap_or_else(|| "credential".to_owned());
-            items.push(Item::new(Place::route(path), kind, holding.at.time, (state, Step::Manual, advice)));
+            let kind = kind.as_deref().unwrap_or("credential");
+            items.push(Item::manual(Place::route(path), kind, holding.at.time, state, advice));
         }
         Ok(items)
     }
