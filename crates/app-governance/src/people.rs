@@ -168,10 +168,7 @@ impl People {
                 person.name
             )));
         }
-        match person.id {
-            Some(id) => Ok(id),
-            None => Ok(self.set_disabled(caller, person, false, audit).await?.id),
-        }
+        self.stored_id(caller, person, audit).await
     }
 
     /// Disables a person, ends their tokens, shares and wrapped responses, and lists what they may still know or hold. It
@@ -200,8 +197,9 @@ impl People {
         if let Some(entity) = &entity {
             self.logins.end_invitations(entity, audit).await?;
         }
-        let (revoked_certificates, failed_mounts) = self.revoke_certificates(&names, audit).await?;
-        let exposure = self.report(caller, (person, &names), &[], audit).await?;
+        let (revoked_certificates, failures) = self.revoke_certificates(&names, audit).await?;
+        let mut exposure = self.report(caller, (person, &names), &[], audit).await?;
+        exposure.gaps.splice(..0, failures);
         if let Some(entity) = &entity {
             self.identities.mark_offboarded(entity.id, audit).await?;
         }
@@ -212,22 +210,7 @@ impl People {
             ended_shares,
             ended_wrapped_responses,
             revoked_certificates,
-            exposure: Exposure { failed_mounts, ..exposure },
+            exposure,
         })
-    }
-
-    /// Lists what a person may still know or hold, with every reason why the list may be incomplete.
-    async fn report(
-        &self,
-        caller: &Principal,
-        (person, names): (&Subject, &Names),
-        keep: &[String],
-        audit: &mut AuditContext,
-    ) -> Result<Exposure, AppError> {
-        let evidence = self.evidence(names).await?;
-        let mut exposure = self.exposure(caller, (person, names, &evidence), keep, audit).await?;
-        exposure.doubts.extend(person.doubts.iter().map(|doubt| format!("{doubt}; try again later")));
-        exposure.doubts.extend(self.other_logins(caller, person).await?);
-        Ok(exposure)
     }
 }

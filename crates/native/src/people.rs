@@ -65,9 +65,7 @@ pub(crate) async fn seen(owners: &Owners, people: &People, call: &mut Call) -> H
     let [person] = call.query(["person"])?;
     let person = person.ok_or_else(|| AppError::Invalid("person is required".to_owned()))?;
     let (name, exposure) = people.seen_in_project(&permit, &person, owners.visible_since(&permit)?).await?;
-    let mut body = SeenInProject::default();
-    body.name = name;
-    body.exposure = exposure_report(&exposure);
+    let body = SeenInProject { name, exposure: exposure_report(&exposure) };
     Ok(respond::json(StatusCode::OK, &body))
 }
 
@@ -85,14 +83,15 @@ pub(crate) async fn clean_up(people: &People, call: &mut Call) -> HandlerResult 
     let request =
         CleanUp { person: &person, keep: &keep, confirmed: confirm.as_deref(), client: call.client };
     let CleanedUp { steps, exposure } = people.clean_up(&caller, request, &mut call.audit).await?;
-    let steps = steps.into_iter().map(|(item, result)| {
-        let mut step = CleanUpStep::default();
-        (step.item, step.error) = (exposed_item(&item), result.err().map(|error| error.to_string()));
-        step
+    let steps = steps.into_iter().map(|(item, result)| CleanUpStep {
+        item: exposed_item(&item),
+        error: result.err().map(|error| error.to_string()),
     });
-    let mut report = CleanUpReport::default();
-    (report.name, report.steps, report.exposure) =
-        (person.exact_name().to_owned(), steps.collect(), exposure_report(&exposure));
+    let report = CleanUpReport {
+        name: person.exact_name().to_owned(),
+        steps: steps.collect(),
+        exposure: exposure_report(&exposure),
+    };
     Ok(respond::json(StatusCode::OK, &report))
 }
 
@@ -102,11 +101,12 @@ fn offboarding(done: Offboarded) -> Offboarding {
     for item in exposure.items.iter().filter(|item| !matches!(item.state, State::Superseded | State::Used)) {
         match item.place.clone() {
             Place::Secret { mount, name } | Place::Engine { mount, route: name } => {
-                let mut secret = KnownSecret::default();
-                secret.mount = mount;
-                secret.name = name;
-                secret.last_seen_at = rfc3339(item.at);
-                secret.missing = item.state == State::Missing;
+                let secret = KnownSecret {
+                    mount,
+                    name,
+                    last_seen_at: rfc3339(item.at),
+                    missing: item.state == State::Missing,
+                };
                 report.secrets.push(secret);
             }
             Place::Token(name) => report.remaining_tokens.push(name),
@@ -126,24 +126,28 @@ fn offboarding(done: Offboarded) -> Offboarding {
 }
 
 fn exposure_report(exposure: &Exposure) -> ExposureReport {
-    let mut report = ExposureReport::default();
-    (report.items, report.plan) = (exposure.items.iter().map(exposed_item).collect(), exposure.plan());
-    report.gaps = exposure.gaps();
-    report.acknowledged_gaps.clone_from(&exposure.acknowledged_gaps);
-    report.caveats = exposure.caveats();
-    report.verdicts = exposure.findings.iter().map(sign_off::key_verdict).collect();
-    report.result = exposure.result();
-    report
+    ExposureReport {
+        items: exposure.items.iter().map(exposed_item).collect(),
+        plan: exposure.plan(),
+        gaps: exposure.gaps.clone(),
+        acknowledged_gaps: exposure.acknowledged_gaps.clone(),
+        caveats: exposure.caveats(),
+        verdicts: exposure.findings.iter().map(sign_off::key_verdict).collect(),
+        result: exposure.result(),
+    }
 }
 
 fn exposed_item(item: &Item) -> ExposedItem {
-    let mut wire = ExposedItem::default();
-    (wire.id, wire.kind, wire.keys, wire.last_seen_at) =
-        (item.id(), item.kind.clone(), item.keys.clone(), rfc3339(item.at));
-    [wire.state, wire.step] = [item.state.as_str(), item.step_name()].map(str::to_owned);
-    wire.advice = item.advice();
-    wire.valid_until = item.valid_until.map(rfc3339);
-    wire
+    ExposedItem {
+        id: item.id(),
+        kind: item.kind.clone(),
+        keys: item.keys.clone(),
+        last_seen_at: rfc3339(item.at),
+        state: item.state.as_str().to_owned(),
+        step: item.step_name().to_owned(),
+        advice: item.advice(),
+        valid_until: item.valid_until.map(rfc3339),
+    }
 }
 
 async fn requested(people: &People, call: &mut Call) -> Result<(Principal, Subject), RequestError> {

@@ -46,8 +46,8 @@ pub(super) struct Unstored {
 type Mount<'a> = (&'a EngineMount, &'a dyn Authority);
 
 impl People {
-    /// Revokes the person's own certificates. Returns their number, and the mounts in which that failed. A failure in
-    /// one mount does not stop the others.
+    /// Revokes the person's own certificates. Returns their number, and a warning for each mount that failed. A failure
+    /// in one mount does not stop the others.
     pub(super) async fn revoke_certificates(
         &self,
         names: &Names,
@@ -62,7 +62,10 @@ impl People {
                     detail = error.detail(),
                     "failed to revoke certificates: {error}"
                 );
-                failed.push(mount.path);
+                failed.push(format!(
+                    "the certificates in /{} could not be read or revoked; try again",
+                    mount.path
+                ));
             }
         }
         Ok((revoked, failed))

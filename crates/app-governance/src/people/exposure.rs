@@ -203,10 +203,8 @@ pub struct Exposure {
     pub acknowledged_gaps: Vec<String>,
     /// The nodes whose latest requests are not in the access record yet.
     pub unreachable: BTreeSet<u64>,
-    /// The mounts in which offboarding failed to find or revoke certificates.
-    pub failed_mounts: Vec<String>,
-    /// Further reasons why the list may be incomplete.
-    pub doubts: Vec<String>,
+    /// Why the list is incomplete.
+    pub gaps: Vec<String>,
 }
 
 impl Exposure {
@@ -225,8 +223,7 @@ impl Exposure {
             last_serial: evidence.confirmations.last_serial(),
             acknowledged_gaps: coverage.acknowledged(evidence.since),
             unreachable: coverage.unreachable.clone(),
-            failed_mounts: Vec::new(),
-            doubts: coverage_gaps(coverage, evidence.since),
+            gaps: coverage_gaps(coverage, evidence.since),
         }
     }
 
@@ -244,8 +241,7 @@ impl Exposure {
     /// Returns the worst result of any finding. An incomplete list is never settled.
     #[must_use]
     pub fn result(&self) -> OffboardingResult {
-        let best =
-            if self.gaps().is_empty() { OffboardingResult::Settled } else { OffboardingResult::Unknown };
+        let best = if self.gaps.is_empty() { OffboardingResult::Settled } else { OffboardingResult::Unknown };
         self.findings.iter().map(Finding::result).fold(best, Ord::min)
     }
 
@@ -257,20 +253,10 @@ impl Exposure {
         [Exposure::CAVEAT.to_owned()].into_iter().chain(gaps).collect()
     }
 
-    /// Says why the list is incomplete.
-    #[must_use]
-    pub fn gaps(&self) -> Vec<String> {
-        let mounts = self.failed_mounts.iter();
-        mounts
-            .map(|mount| format!("the certificates in /{mount} could not be read or revoked; try again"))
-            .chain(self.doubts.iter().cloned())
-            .collect()
-    }
-
     /// Whether the list has a gap other than the unreachable nodes.
     #[must_use]
     pub fn is_partial(&self) -> bool {
-        self.gaps().len() > self.unreachable.len()
+        self.gaps.len() > self.unreachable.len()
     }
 }
 
@@ -282,14 +268,16 @@ pub(super) fn coverage_gaps(coverage: &Coverage, since: Option<Timestamp>) -> Ve
 }
 
 impl People {
-    /// Compares the evidence with the current state. The items in `keep` get no step.
-    pub(super) async fn exposure(
+    /// Lists what a person may still know or hold, with every reason why the list may be incomplete. The items in
+    /// `keep` get no step.
+    pub(super) async fn report(
         &self,
         caller: &Principal,
-        (person, names, evidence): (&Subject, &Names, &Evidence),
+        (person, names): (&Subject, &Names),
         keep: &[String],
         audit: &mut AuditContext,
     ) -> Result<Exposure, AppError> {
+        let evidence = &self.evidence(names).await?;
         let (mut items, findings) = Box::pin(self.disclosed_items(caller, evidence, audit)).await?;
         items.extend(self.valid_certificates(names, evidence, audit).await?);
         items.extend(self.route_items(caller, person, &evidence.usable)?);
@@ -298,7 +286,9 @@ impl People {
         items.extend(Box::pin(self.untraced_credentials(names, evidence, &items)).await?);
         items.extend(self.created_factors(names, &evidence.holdings).await?);
         let mut exposure = Exposure::new(items, findings, evidence);
-        exposure.doubts.extend(certificates::gap(evidence));
+        exposure.gaps.extend(certificates::gap(evidence));
+        exposure.gaps.extend(person.doubts.iter().map(|doubt| format!("{doubt}; try again later")));
+        exposure.gaps.extend(self.other_logins(caller, person).await?);
         self.mark_layers(&mut exposure.items)?;
         let is_kept =
             |item: &Item| keep.contains(&item.id()) || item.sources.iter().any(|id| keep.contains(id));

@@ -46,7 +46,7 @@ impl People {
         let is_inside = |place: &Place| matches!(place, Place::Secret { .. }) && contains(&place.id());
         exposure.items.retain(|item| is_inside(&item.place));
         exposure.findings.retain(|finding| is_inside(&finding.place));
-        exposure.doubts.extend(person.doubts.iter().map(|doubt| format!("{doubt}; try again later")));
+        exposure.gaps.extend(person.doubts.iter().map(|doubt| format!("{doubt}; try again later")));
         Ok((person.label().to_owned(), exposure))
     }
 

@@ -229,7 +229,7 @@ impl People {
     }
 
     /// Returns the ID of the person's entity, creating it if they have never logged in.
-    async fn stored_id(
+    pub(super) async fn stored_id(
         &self,
         caller: &Principal,
         person: &Subject,

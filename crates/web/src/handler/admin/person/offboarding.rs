@@ -89,7 +89,7 @@ pub(super) fn show(
 }
 
 fn name_gaps(page: &mut AdminPage, exposure: &Exposure) {
-    let open = exposure.gaps();
+    let open = exposure.gaps.clone();
     let acknowledged = &exposure.acknowledged_gaps;
     page.blocks
         .extend(open.iter().map(|gap| Block::Warning(format!("The list is incomplete, because {gap}."))));
@@ -127,7 +127,7 @@ fn list(page: &mut AdminPage, exposure: &Exposure, keep: &[String]) {
         let cells = cells.into_iter().map(|cell| vec![cell]).chain(action.is_none().then(Vec::new)).collect();
         rows.push(Row { cells, action });
     }
-    let is_complete = exposure.gaps().is_empty() && exposure.acknowledged_gaps.is_empty();
+    let is_complete = exposure.gaps.is_empty() && exposure.acknowledged_gaps.is_empty();
     let none = if is_complete { "None." } else { "None was found, but the list is incomplete." };
     let is_open = exposure
         .findings

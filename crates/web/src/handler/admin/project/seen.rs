@@ -34,7 +34,7 @@ pub(super) async fn show(request: &Request<'_>, call: &mut Call) -> HandlerResul
 async fn blocks(request: &Request<'_>, name: &str) -> Result<Vec<Block>, AppError> {
     let since = request.ui.owners.visible_since(&request.permit)?;
     let (_, exposure) = Box::pin(request.ui.people.seen_in_project(&request.permit, name, since)).await?;
-    let gaps = exposure.gaps();
+    let gaps = exposure.gaps.clone();
     let mut blocks = Vec::from_iter(
         gaps.iter().map(|gap| Block::Warning(format!("The list is incomplete, because {gap}."))),
     );
