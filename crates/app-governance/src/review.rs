@@ -41,13 +41,14 @@ use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_core::policy::ReviewPermit;
 
 use crate::record::AccessRecord;
-use answer::{Answer, QuestionContext, note};
+use answer::{Answer, QuestionContext};
 pub use directory::{Directory, Scope};
 pub use effective::{Effective, Holder};
 use focus::{Focus, Kinds};
 pub use overview::{AccessToProject, Overview};
 pub(crate) use ownership::environment_of;
 pub use question::{FixedRoutes, Question, Questions, RouteRule};
+use reasons::note;
 pub use reasons::{Reason, Verdict};
 pub(crate) use requests::ControlledUsers;
 pub use resolve::NamedLogin;
@@ -288,7 +289,6 @@ fn as_listed(Answer { mut finding, ownership }: Answer) -> Option<Finding> {
         finding.reasons.retain(|reason| reason.verdict != Verdict::Irrelevant);
         return Some(finding);
     }
-    let text = "depends on giving themselves access".to_owned();
-    let reasons = vec![ownership?, Reason { verdict: Verdict::Depends, grant: None, text }];
+    let reasons = vec![ownership?, Reason::new(Verdict::Depends, "depends on giving themselves access")];
     Some(Finding { is_allowed: true, reasons, ..finding })
 }

@@ -7,10 +7,11 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::policy::{Attempt, Decision, Operation};
 use hyperion_vault_core::project::Project;
 
+use super::reasons::note;
 use super::routes::{
     Route, RouteAccess, RouteEvaluator, RouteFilter, Source, Sources, UsableCredentials, routes,
 };
-use super::{AccessReview, Finding, Question, Reason, Subject, Verdict};
+use super::{AccessReview, Finding, Question, Reason, Subject};
 
 const GAPS: &str = "the access record is incomplete, so they may have further credentials";
 
@@ -74,7 +75,7 @@ impl AccessReview {
             }
         }
         if !finding.is_allowed && usable.is_some_and(|usable| usable.has_gaps) {
-            finding.reasons.push(note(GAPS.to_owned()));
+            finding.reasons.push(note(GAPS));
         }
         Ok(Answer { finding, ownership })
     }
@@ -116,8 +117,4 @@ impl QuestionContext<'_> {
         };
         if route.is_suspended() { format!("once enabled again, {text}") } else { text }
     }
-}
-
-pub(super) fn note(text: String) -> Reason {
-    Reason { verdict: Verdict::Note, grant: None, text }
 }

@@ -65,11 +65,6 @@ impl Collector<'_> {
 /// Returns the finding for a deleted user, who is always denied. Their entity's rights can only be used through its
 /// other logins.
 pub(super) fn finding(subject: Subject) -> Finding {
-    let text =
-        "the user was deleted; offboard them to list the credentials that they may still hold".to_owned();
-    Finding {
-        subject,
-        is_allowed: false,
-        reasons: vec![Reason { verdict: Verdict::Denies, grant: None, text }],
-    }
+    let text = "the user was deleted; offboard them to list the credentials that they may still hold";
+    Finding { subject, is_allowed: false, reasons: vec![Reason::new(Verdict::Denies, text)] }
 }

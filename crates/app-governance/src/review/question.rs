@@ -55,18 +55,20 @@ pub struct Question {
 }
 
 impl Question {
+    fn new(path: FullPath, attempts: Vec<Attempt>) -> Question {
+        Question { path, warnings: Vec::new(), attempts, tokenless: None, field_verb: None }
+    }
+
     pub(super) fn of_secret(mount: &Mount, operation: Operation, name: &str) -> Result<Question, AppError> {
         let path = FullPath::of(mount.path(), name);
         let name = mount.name(name).map_err(|error| AppError::Invalid(format!("name {error}")))?;
-        let attempts = vec![Attempt::Secret { mount: mount.clone(), operation, name }];
-        Ok(Question { path, warnings: Vec::new(), attempts, tokenless: None, field_verb: None })
+        Ok(Question::new(path, vec![Attempt::Secret { mount: mount.clone(), operation, name }]))
     }
 
     /// Returns the question whether someone may run reviews. That permission has a path in policies, but no API route.
     fn of_reviews(path: FullPath) -> Question {
         let requirement = Requirement::Only(Capability::Read);
-        let attempts = vec![Attempt::Route { path: REVIEW_PATH.to_owned(), requirement }];
-        Question { path, warnings: Vec::new(), attempts, tokenless: None, field_verb: None }
+        Question::new(path, vec![Attempt::Route { path: REVIEW_PATH.to_owned(), requirement }])
     }
 
     pub(super) fn is_about_reviews(&self) -> bool {
@@ -77,14 +79,7 @@ impl Question {
         let part = if mount.version() == KvVersion::V2 { "/metadata/" } else { "/" };
         let path = [mount.path(), part, folder].concat();
         let requirement = Requirement::Only(Capability::List);
-        let attempts = vec![Attempt::Route { path, requirement }];
-        Question {
-            path: FullPath::of(mount.path(), folder),
-            warnings: Vec::new(),
-            attempts,
-            tokenless: None,
-            field_verb: None,
-        }
+        Question::new(FullPath::of(mount.path(), folder), vec![Attempt::Route { path, requirement }])
     }
 
     /// Reads `name` as a secret of `mount`, or as a folder to list.

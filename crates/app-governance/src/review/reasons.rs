@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use hyperion_vault_app::access::roles::mounts_of;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::mounts::served_version;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Acl, AclMounts, Action, Decision, MatchedRule, Policy, Role};
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
-use hyperion_vault_core::state::table::{kv_mounts, policies, roles};
+use hyperion_vault_core::state::table::{policies, roles};
 
 use super::subject::{Grant, Rights, Subject, SubjectKind};
 use super::temporary::terms;
@@ -48,8 +47,12 @@ pub struct Reason {
     pub text: String,
 }
 
+pub(super) fn note(text: impl Into<String>) -> Reason {
+    Reason::new(Verdict::Note, text)
+}
+
 impl Reason {
-    fn new(verdict: Verdict, text: impl Into<String>) -> Reason {
+    pub(super) fn new(verdict: Verdict, text: impl Into<String>) -> Reason {
         Reason { verdict, grant: None, text: text.into() }
     }
 }
@@ -87,15 +90,14 @@ impl AccessReview {
         reasons.extend(conditions.map(|condition| Reason::new(Verdict::Depends, condition)));
         if allowing.is_none() && subject.has_reported_groups && !subject.is_disabled() {
             let text = "the identity provider may report other groups at the next login";
-            reasons.push(Reason::new(Verdict::Note, text));
+            reasons.push(note(text));
         }
         let is_from_last_login =
             subject.kind == SubjectKind::Person && subject.has_reported_groups && subject.account.is_none();
         if is_from_last_login && allowing.as_ref().is_some_and(|found| found.rights.session.is_none()) {
-            reasons
-                .push(Reason::new(Verdict::Note, "this goes by the account and groups of their last login"));
+            reasons.push(note("this goes by the account and groups of their last login"));
         }
-        reasons.extend(subject.doubts.iter().map(|doubt| Reason::new(Verdict::Note, doubt)));
+        reasons.extend(subject.doubts.iter().map(|doubt| note(doubt)));
         let is_allowed = allowing.is_some();
         Ok(Finding { subject, is_allowed, reasons })
     }
@@ -168,23 +170,17 @@ impl AccessReview {
             reasons.push(Reason::new(Verdict::Allows, "a named token has the built-in default policy"));
         }
         if is_allowed && question.changes_rights() && !acl.is_admin() {
-            reasons.push(Reason::new(
-                Verdict::Note,
-                "only an admin can grant admin rights, or change who has them",
-            ));
+            reasons.push(note("only an admin can grant admin rights, or change who has them"));
         }
         if let Some(fixed) = question.fixed_mount().filter(|_| !is_allowed) {
             let text = format!("a rule grants this only if it starts with {}", fixed.path);
-            reasons.push(Reason::new(Verdict::Note, text));
+            reasons.push(note(text));
         }
         if let Some(accessor) = rights.session {
-            reasons.push(Reason::new(
-                Verdict::Note,
-                format!("these are the rights of the existing token {accessor}"),
-            ));
+            reasons.push(note(format!("these are the rights of the existing token {accessor}")));
         }
         if let Some(addresses) = &rights.allowed_ips {
-            reasons.push(Reason::new(Verdict::Note, format!("only from {}", addresses.join(", "))));
+            reasons.push(note(format!("only from {}", addresses.join(", "))));
         }
         Ok(reasons)
     }
@@ -262,8 +258,7 @@ impl AccessReview {
         }
         let view = self.replica.view();
         let additional = mounts_of(&role.rules, &view, &self.grants)?;
-        let built_in = served_version(self.grants.verified(kv_mounts::built_in(&*view)?)?.as_ref());
-        let mounts = AclMounts { built_in, additional: &additional };
+        let mounts = AclMounts { built_in: self.built_in_version()?, additional: &additional };
         let empty = Role { rules: Vec::new(), ..role.clone() };
         let mut reasons = Vec::new();
         for rule in &role.rules {

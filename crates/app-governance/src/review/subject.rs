@@ -17,9 +17,10 @@ use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::service_token::Accessor;
 use hyperion_vault_core::token::Token;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SubjectKind {
     /// Any client at an allowed address.
+    #[default]
     Tokenless,
     /// A userpass user, or someone who has signed in through an identity provider or directory.
     Person,
@@ -161,7 +162,7 @@ impl Rights {
     }
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Subject {
     pub kind: SubjectKind,
     /// `METHOD/NAME` for a subject of an auth method.
@@ -200,26 +201,7 @@ pub struct Subject {
 
 impl Subject {
     pub(super) fn new(kind: SubjectKind, name: &impl ToString, rights: Rights) -> Subject {
-        let name = name.to_string();
-        let description = String::new();
-        Subject {
-            kind,
-            name,
-            method: None,
-            description,
-            id: None,
-            has_reported_groups: false,
-            is_invited: false,
-            lacks_second_factor: false,
-            rights: vec![rights],
-            account: None,
-            sso_user: None,
-            exact: None,
-            doubts: Vec::new(),
-            known_as: None,
-            alias: None,
-            source: None,
-        }
+        Subject { kind, name: name.to_string(), rights: vec![rights], ..Subject::default() }
     }
 
     pub(super) fn of_grant(grant: &Grant) -> Subject {

@@ -221,7 +221,7 @@ impl AccessReview {
         Ok(Arc::new(Acl::of_role_alone(&role, mounts)))
     }
 
-    fn built_in_version(&self) -> Result<KvVersion, AppError> {
+    pub(in crate::review) fn built_in_version(&self) -> Result<KvVersion, AppError> {
         Ok(served_version(self.grants.verified(kv_mounts::built_in(&*self.replica.view())?)?.as_ref()))
     }
 }
