@@ -72,18 +72,8 @@ impl AccessReview {
         }
         let person = only(found, who)?.ok_or(NO_SUCH_PERSON)?;
         let full_name = person.label().to_owned();
-        if let Some((path, _)) = &person.method {
-            let login = Some((path.clone(), person.short_name().to_owned()));
-            return Ok(NamedLogin { full_name, login, entity: None });
-        }
-        // Older clients need a login in the response. Skip `AppRole` aliases, because their name is the role ID, which
-        // must stay private.
-        let mut mounts =
-            self.auth_mounts()?.into_iter().filter(|(_, mount)| mount.method != AuthMethod::AppRole);
-        let login = mounts.find_map(|(path, mount)| {
-            Some((path, person.record()?.alias_at(&mount.api_accessor())?.name.to_string()))
-        });
-        Ok(NamedLogin { full_name, login, entity: person.id })
+        let login = person.method.as_ref().map(|(path, _)| (path.clone(), person.short_name().to_owned()));
+        Ok(NamedLogin { full_name, entity: person.id.filter(|_| login.is_none()), login })
     }
 
     pub(super) fn holders_of_entities(&self, who: &str, named: Named) -> Result<Vec<Subject>, AppError> {
