@@ -141,11 +141,11 @@ impl Owners {
         permit: &ProjectPermit,
     ) -> Result<BTreeMap<IdentityId, ListedGrant>, AppError> {
         let project = self.projects.record(&self.replica.view(), permit)?;
-        if !self.review.may_have_temporary_grants(project.id).await? {
+        let Some(holders) = self.review.temporary_holders(project.id).await? else {
             return Ok(BTreeMap::new());
-        }
+        };
         let mut directory = self.directory(permit, &project).await?;
-        directory.subjects.extend(self.review.temporary_holders().await?);
+        directory.subjects.extend(holders);
         let view = self.replica.view();
         let project = self.projects.record(&view, permit)?;
         let reader = IdentityReader::new(&view, &self.settings.grants);

@@ -26,14 +26,19 @@ impl AccessReview {
         Ok(())
     }
 
-    /// Returns `false` only if no entity or group has a temporary grant in the project, whether running or ended. It
-    /// does not verify the rows.
-    pub(crate) async fn may_have_temporary_grants(&self, project: [u8; 16]) -> Result<bool, AppError> {
+    /// Returns the entities that have had a temporary grant in the project, even if their users were deleted since. Returns
+    /// `None` only if no entity or group has had one.
+    pub(crate) async fn temporary_holders(
+        &self,
+        project: [u8; 16],
+    ) -> Result<Option<Vec<Subject>>, AppError> {
         self.blocking(move |review| {
             let view = review.replica.view();
+            let collector = review.collector(&view)?;
             let rows = AsStored(&*view);
+            let mut found = None::<Vec<_>>;
             for kind in [IdentityKind::Group, IdentityKind::Entity] {
-                for (visited, stored) in scan_identities(&rows, kind).enumerate() {
+                for (visited, stored) in scan_identities(&rows, kind).take(ROWS_MAX + 1).enumerate() {
                     let mut identity = stored?.identity;
                     // A sealed record that has grants shows an empty list, so only such records need to be opened.
                     if identity.temporary.is_some()
@@ -44,25 +49,11 @@ impl AccessReview {
                     if visited == ROWS_MAX
                         || identity.temporary_grants().iter().any(|it| it.project == project)
                     {
-                        return Ok(true);
+                        let holders = found.get_or_insert_default();
+                        if kind == IdentityKind::Entity {
+                            holders.push(collector.without_login(&identity)?);
+                        }
                     }
-                }
-            }
-            Ok(false)
-        })
-        .await
-    }
-
-    /// Returns the entities that have had temporary grants, even if their users were deleted since.
-    pub(crate) async fn temporary_holders(&self) -> Result<Vec<Subject>, AppError> {
-        self.blocking(|review| {
-            let view = review.replica.view();
-            let collector = review.collector(&view)?;
-            let mut found = Vec::new();
-            for stored in scan_identities(&*view, IdentityKind::Entity).take(ROWS_MAX) {
-                let entity = stored?.identity;
-                if entity.temporary.is_some() {
-                    found.push(collector.without_login(&entity)?);
                 }
             }
             Ok(found)
