@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hyperion_vault_app::access::identity::{IdentityReader, RightsReader};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_core::access_request::PENDING_FOR;
@@ -15,6 +14,7 @@ use hyperion_vault_core::state::table::cluster_settings;
 use hyperion_vault_core::time::Timestamp;
 
 use super::AccessReview;
+use super::directory::Collector;
 use super::pages::pages;
 use super::routes::Records;
 use super::routes::holdings::login_of;
@@ -155,26 +155,26 @@ impl AccessReview {
             recent: recent.map(|name| name.to_lowercase()).collect(),
             first_access: names.first_access(&records.logins).unwrap_or_default(),
             controlled: controlled.map(|name| name.to_lowercase()).collect(),
-            own: self.own_users(&view, &stored.identity, recorded)?,
+            own: own_users(&collector, &stored.identity, recorded)?,
         })
     }
+}
 
-    fn own_users(
-        &self,
-        view: &View,
-        entity: &Identity,
-        recorded: &Recorded,
-    ) -> Result<Vec<(String, Vec<Missing>)>, AppError> {
-        let mut users = Vec::new();
-        for login in RightsReader::new(IdentityReader::new(view, &self.grants))?.logins(entity)? {
-            let Some((name, ClusterSetting::User(_))) = &login.role else { continue };
-            let Some(row) = cluster_settings::get(&**view, &login.path, SettingKind::User, name)? else {
-                continue;
-            };
-            let password = Credential::Setting(format!("/auth/{}/users/{name}", login.path));
-            let missing = recorded.missing_writes(&password, row.created_at, row.updated_at)?;
-            users.push((format!("{}/{name}", login.path).to_lowercase(), missing));
-        }
-        Ok(users)
+fn own_users(
+    collector: &Collector<'_>,
+    entity: &Identity,
+    recorded: &Recorded,
+) -> Result<Vec<(String, Vec<Missing>)>, AppError> {
+    let mut users = Vec::new();
+    for login in collector.rights.logins(entity)? {
+        let Some((name, ClusterSetting::User(_))) = &login.role else { continue };
+        let Some(row) = cluster_settings::get(&**collector.view, &login.path, SettingKind::User, name)?
+        else {
+            continue;
+        };
+        let password = Credential::Setting(format!("/auth/{}/users/{name}", login.path));
+        let missing = recorded.missing_writes(&password, row.created_at, row.updated_at)?;
+        users.push((format!("{}/{name}", login.path).to_lowercase(), missing));
     }
+    Ok(users)
 }

@@ -219,9 +219,7 @@ impl Names {
     /// Whether the person requested a certificate. It also matches by login name, because a certificate stays valid
     /// after a restore, which may give the person's login another entity.
     pub(crate) fn requested(&self, requester: &Requester) -> bool {
-        let is_own =
-            |id: &String| self.has_entity(id) || self.is_own_login(&requester.name, IdentityId::parse(id));
-        requester.entity_id.as_ref().is_some_and(is_own)
+        requester.entity_id.as_ref().is_some_and(|id| self.is_creator(&requester.name, IdentityId::parse(id)))
     }
 
     /// Whether a recorded login was the person's. A login with one of their names counts unless its entity is known to
@@ -239,10 +237,6 @@ impl Names {
             !self.entities.contains(&other.identity.id)
                 && self.mount_accessors.iter().any(|mount| other.identity.alias_at(mount).is_some())
         }))
-    }
-
-    fn has_entity(&self, id: &str) -> bool {
-        IdentityId::parse(id).is_some_and(|id| self.entities.contains(&id))
     }
 
     fn has_sso_login(&self, login: &str) -> bool {
