@@ -5,7 +5,6 @@
 //! and the stored name, so that an owner cannot give access to anything outside the project's environments and their
 //! layers.
 
-mod announcement;
 mod credentials;
 mod held;
 mod kept;

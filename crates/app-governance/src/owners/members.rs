@@ -11,6 +11,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::replica::request;
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::access_event::AccessEventKind;
 use hyperion_vault_core::auth::{AuthName, ClusterSetting};
 use hyperion_vault_core::identity::IdentityKind;
 use hyperion_vault_core::name::RoleName;
@@ -21,10 +22,10 @@ use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::table::timeline;
 
-use super::announcement::LastingChange;
 use super::requests::close_covered;
 use super::temporary::end_grants;
 use super::{ListedCredential, Owners, audited_levels, caller_name, parse_level};
+use crate::projects::actor::direct_event;
 use crate::review::{Directory, Grant, Holder, Subject, SubjectKind, environment_of};
 
 /// The name of a person or group.
@@ -94,12 +95,12 @@ impl Owners {
             }
             let assignments = self.assignments(view)?;
             let rewinds = timeline::rewound(&**view)?.count;
-            let mut lasting_change = LastingChange::default();
+            let mut given = change.given.clone();
+            let mut ended = Vec::new();
             let assigned = assignments.revise(&assignee(&subject), |record| {
                 record.end_temporary_grants(assignments.now, |grant| change.includes(&grant.role));
-                let ended = end_grants(record, &project, access, assignments.now)?;
-                let given = change.given.iter().filter(|role| !record.roles().contains(role));
-                lasting_change = LastingChange::new(&project, given, &ended);
+                ended = end_grants(record, &project, access, assignments.now)?;
+                given.retain(|role| !record.roles().contains(role));
                 change.apply(record)?;
                 close_covered(record, &project, &caller_name(permit), assignments.now, rewinds);
                 Ok(())
@@ -107,7 +108,16 @@ impl Owners {
             let taken = Vec::from_iter(change.taken.iter().cloned().map(Grant::Role));
             let removal = row.map(|row| self.without_grants(row, &taken)).transpose()?.flatten();
             let mut commands = Vec::from_iter(assigned.into_iter().chain(removal));
-            self.announce_lasting(view, permit, project.id, subject.label(), lasting_change, &mut commands)?;
+            let ended = Vec::from_iter(ended.into_iter().map(|grant| grant.role));
+            // The audit record gets no events, because its `rights` field already lists the change.
+            for (kind, roles) in [(AccessEventKind::Ended, ended), (AccessEventKind::GivenLasting, given)] {
+                let levels = roles.iter().filter_map(|role| level_of(&project, role));
+                let levels = Vec::from_iter(levels.map(|(name, level)| (name, level.to_owned())));
+                if !levels.is_empty() {
+                    let event = direct_event(permit, kind, subject.label(), levels, assignments.now);
+                    commands.extend(self.settings.announce(view, project.id, &event, &*self.entropy)?);
+                }
+            }
             Ok((commands, change))
         };
         let change = self.replica.change_all(plan, audit).await?;

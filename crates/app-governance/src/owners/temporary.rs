@@ -8,7 +8,7 @@ use hyperion_vault_app::access::identity::{IdentityReader, Moment};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::access_event::AccessEventKind;
+use hyperion_vault_core::access_event::{AccessEvent, AccessEventKind};
 use hyperion_vault_core::access_request::Step;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind, TemporaryGrant};
@@ -16,11 +16,9 @@ use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::project::{AccessLevel, Environment, Project};
 use hyperion_vault_core::redact::mask_credentials;
-use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::table::timeline;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
-use super::announcement::Announcement;
 use super::held::HeldAccess;
 use super::members::{assignee, check_recipient, level_of, notify_if_login_needed};
 use super::requests::close_covered;
@@ -203,16 +201,23 @@ impl Owners {
                 all.map(|grant| ListedGrant::new(&project, &subject, grant.clone(), !grant.is_ended)),
             );
             let mut commands = Vec::from_iter(command);
-            let announced =
-                self.announce_temporary(view, permit, &subject, &listed, change, &mut commands)?;
-            Ok((commands, (listed, project.id, announced)))
+            let events = events_of(permit, subject.label(), &listed, &step, change.duration);
+            for event in &events {
+                commands.extend(self.settings.announce(view, project.id, event, &*self.entropy)?);
+            }
+            Ok((commands, (listed, project.id, events, given)))
         };
         let changed = self.replica.change_described(
             plan,
-            |(_, _, announced), audit| announced.iter().for_each(|it| it.record(audit)),
+            |(_, project, events, given), audit| {
+                // An audit record can hold only one event.
+                if let Some(last) = events.last() {
+                    audit.set_access(*project, last, given);
+                }
+            },
             audit,
         );
-        let (listed, project, _) = changed.await?;
+        let (listed, project, ..) = changed.await?;
         if listed.iter().any(|listed| listed.is_active) {
             notify_if_login_needed(&subject);
         }
@@ -222,31 +227,6 @@ impl Owners {
         Box::pin(self.notify_held(held, move |review| review.with_linked(&Directory::default(), holder?)))
             .await;
         Ok(listed)
-    }
-
-    /// Queues one event for the ended grants and then one for the new grants. Returns the last of them, because an
-    /// audit record can hold only one.
-    fn announce_temporary(
-        &self,
-        view: &View,
-        permit: &ProjectPermit,
-        holder: &Subject,
-        listed: &[ListedGrant],
-        change: &TemporaryChange<'_>,
-        commands: &mut Vec<Command>,
-    ) -> Result<Option<Announcement>, AppError> {
-        let mut last = None;
-        for (kind, is_given) in [(AccessEventKind::Ended, false), (AccessEventKind::GivenTemporary, true)] {
-            let own = Vec::from_iter(listed.iter().filter(|it| it.is_active == is_given));
-            let Some(project) = own.first().map(|it| it.grant.project) else { continue };
-            let access = own.iter().map(|it| (it.environment.clone(), it.level.to_owned())).collect();
-            let mut event = direct_event(permit, kind, holder.label(), access, self.replica.now(view)?);
-            event.reason = parse_reason(change.reason)?;
-            event.duration = change.duration.filter(|_| is_given);
-            let given = Vec::from_iter(own.iter().filter(|_| is_given).map(|it| it.grant.clone()));
-            last = self.announce_direct(view, project, event, &given, commands)?;
-        }
-        Ok(last)
     }
 
     /// Finds the grantee. This includes someone whose user was deleted while they had a grant of this project, so that
@@ -317,6 +297,24 @@ impl Owners {
         }
         Ok(grant)
     }
+}
+
+/// Returns one event for the ended grants and then one for the new grants, as far as there are any.
+fn events_of(
+    permit: &ProjectPermit,
+    holder: &str,
+    listed: &[ListedGrant],
+    step: &Step,
+    duration: Option<Seconds>,
+) -> Vec<AccessEvent> {
+    let event = |(kind, is_given)| {
+        let own = listed.iter().filter(|it| it.is_active == is_given);
+        let access = own.map(|it| (it.environment.clone(), it.level.to_owned())).collect();
+        let event = direct_event(permit, kind, holder, access, step.at);
+        AccessEvent { reason: step.reason.clone(), duration: duration.filter(|_| is_given), ..event }
+    };
+    let events = [(AccessEventKind::Ended, false), (AccessEventKind::GivenTemporary, true)].map(event);
+    events.into_iter().filter(|event| !event.access.is_empty()).collect()
 }
 
 /// Ends and returns the grants of the environments whose level is `none`. Grants are matched by path as well as by
