@@ -104,11 +104,7 @@ impl Owners {
         audit.set_name(&credential.row.full_name());
         audit.set_supplied([audited_level(permit, &environment, "none")]);
         let plan = |view: &View| {
-            let mut project = self.projects.record(view, permit)?;
-            project.credentials.retain(|own| own != credential);
-            let mut commands = Vec::from_iter(revocation(view, credential)?);
-            commands.push(self.projects.put_command(view, &project)?);
-            Ok((commands, ()))
+            Ok((self.remove_credential(view, self.projects.record(view, permit)?, credential)?, ()))
         };
         self.replica.change_all(plan, audit).await
     }

@@ -13,16 +13,12 @@ use hyperion_vault_core::project_credential::ProjectCredential;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::{RevokeToken, TakeOneTime};
 use hyperion_vault_core::state::token_index::TokenProfile;
-use hyperion_vault_core::time::Timestamp;
 
 use crate::owners::Owners;
 use crate::owners::members::{assignee, remove_grants};
 use crate::projects::credentials::revocation;
 use crate::review::routes::Ending;
 use crate::review::{Grant, Subject, SubjectKind};
-
-/// Computes the commands of a change from a view of the state.
-type Plan<'a> = Box<dyn Fn(&View) -> Result<Vec<Command>, AppError> + Send + Sync + 'a>;
 
 impl Owners {
     /// Carries out `ending`, with an audit record of its own. Without a `permit`, the caller must have checked that the
@@ -37,34 +33,7 @@ impl Owners {
         let (action, name) = audited(holder, ending);
         audit.begin_next(action);
         audit.set_name(&name);
-        let plan: Plan<'_> = match ending {
-            Ending::Unassign(grant) => self.edit_holder(holder, move |record, _| unassign(record, grant)),
-            Ending::EndTemporaryGrant(id) => self.edit_holder(holder, move |record, now| {
-                record.end_temporary_grants(now, |own| own.id == *id);
-                Ok(())
-            }),
-            Ending::CancelRequest(id) => self.edit_holder(holder, move |record, now| {
-                let selected = record.access_requests_mut().filter(|own| own.id == *id);
-                selected.for_each(|own| own.cancel(now, "the requester's access was taken away"));
-                Ok(())
-            }),
-            Ending::LeaveGroup(id) => self.edit_holder(holder, move |record, _| {
-                record.groups.remove(id);
-                Ok(())
-            }),
-            Ending::EditLogin(grant) => Box::new(move |view: &View| self.edit_login(view, holder, grant)),
-            Ending::RemoveOwner(project) => {
-                Box::new(move |view: &View| self.remove_owner(view, project, holder))
-            }
-            Ending::RevokeCredential(project, credential) => {
-                Box::new(move |view: &View| self.remove_credential(view, project, credential))
-            }
-            Ending::RevokeNamedToken(name) => {
-                fixed(vec![Command::RevokeToken(RevokeToken { name: name.clone() })])
-            }
-            Ending::RemoveSecretId(removal) => fixed(vec![Command::RemoveSecretId(removal.clone())]),
-            // No record changes. The tokens are revoked below.
-            Ending::RevokeTokensWith(_) => fixed(Vec::new()),
+        match ending {
             Ending::RevokeServiceToken(accessor) => {
                 let token = TokenSelection::of(&self.replica, [*accessor].into()).await?;
                 return token.revoke(&self.replica, audit).await;
@@ -76,8 +45,16 @@ impl Owners {
                 let command = Command::TakeOneTime(TakeOneTime { fingerprint: *fingerprint });
                 return none_if_missing(self.replica.change(command, audit).await).map(drop);
             }
+            _ => {}
+        }
+        let plan = |view: &View| {
+            // The caller of a `permit` must still manage its project.
+            if let Some(permit) = permit {
+                self.projects.record(view, permit)?;
+            }
+            Ok((self.ending_commands(view, holder, ending)?, ()))
         };
-        self.commit_ending(plan, permit, audit).await?;
+        self.replica.change_all(plan, audit).await?;
         if let Ending::EditLogin(grant) | Ending::RevokeTokensWith(grant) = ending
             && holder.kind == SubjectKind::Person
             && permit.is_none_or(ProjectPermit::is_admin)
@@ -87,20 +64,51 @@ impl Owners {
         Ok(())
     }
 
-    /// Commits the plan, provided that the caller of a `permit` still manages its project.
-    async fn commit_ending(
+    fn ending_commands(
         &self,
-        plan: Plan<'_>,
-        permit: Option<&ProjectPermit>,
-        audit: &mut AuditContext,
-    ) -> Result<(), AppError> {
-        let checked = |view: &View| {
-            if let Some(permit) = permit {
-                self.projects.record(view, permit)?;
+        view: &View,
+        holder: &Subject,
+        ending: &Ending,
+    ) -> Result<Vec<Command>, AppError> {
+        let assignments = self.assignments(view)?;
+        let assignee = assignee(holder);
+        let command = match ending {
+            Ending::Unassign(grant) => assignments.revise(&assignee, |record| unassign(record, grant))?,
+            Ending::EndTemporaryGrant(id) => assignments.revise(&assignee, |record| {
+                record.end_temporary_grants(assignments.now, |own| own.id == *id);
+                Ok(())
+            })?,
+            Ending::CancelRequest(id) => assignments.revise(&assignee, |record| {
+                let selected = record.access_requests_mut().filter(|own| own.id == *id);
+                selected.for_each(|own| own.cancel(assignments.now, "the requester's access was taken away"));
+                Ok(())
+            })?,
+            Ending::LeaveGroup(id) => assignments.revise(&assignee, |record| {
+                record.groups.remove(id);
+                Ok(())
+            })?,
+            Ending::EditLogin(grant) => match self.login_row(view, holder)? {
+                Some(row) => self.without_grants(row, std::slice::from_ref(grant))?,
+                None => None,
+            },
+            Ending::RemoveOwner(project) => {
+                let mut project = self.current_project(view, project)?;
+                let ids = ids_of(holder);
+                project.owners.retain(|(kind, id)| *kind != assignee.kind || !ids.contains(id));
+                Some(self.projects.put_command(view, &project)?)
             }
-            Ok((plan(view)?, ()))
+            Ending::RevokeCredential(project, credential) => {
+                return self.remove_credential(view, self.current_project(view, project)?, credential);
+            }
+            Ending::RevokeNamedToken(name) => Some(Command::RevokeToken(RevokeToken { name: name.clone() })),
+            Ending::RemoveSecretId(removal) => Some(Command::RemoveSecretId(removal.clone())),
+            // No record changes. `end_route` ends these itself.
+            Ending::RevokeTokensWith(_)
+            | Ending::RevokeServiceToken(_)
+            | Ending::EndInvitation(..)
+            | Ending::RemoveOneTime(..) => None,
         };
-        self.replica.change_all(checked, audit).await
+        Ok(Vec::from_iter(command))
     }
 
     async fn revoke_tokens_with(
@@ -117,45 +125,12 @@ impl Owners {
         Ok(())
     }
 
-    /// Returns a plan that applies `edit` to the holder's entity or group. `edit` also gets the current time.
-    fn edit_holder<'a>(
-        &'a self,
-        holder: &'a Subject,
-        edit: impl Fn(&mut Identity, Timestamp) -> Result<(), AppError> + Send + Sync + 'a,
-    ) -> Plan<'a> {
-        Box::new(move |view: &View| -> Result<Vec<Command>, AppError> {
-            let assignments = self.assignments(view)?;
-            let command = assignments.revise(&assignee(holder), |record| edit(record, assignments.now))?;
-            Ok(Vec::from_iter(command))
-        })
-    }
-
-    /// Removes a role or policy from the holder's user or group mapping.
-    fn edit_login(&self, view: &View, holder: &Subject, grant: &Grant) -> Result<Vec<Command>, AppError> {
-        let Some(row) = self.login_row(view, holder)? else { return Ok(Vec::new()) };
-        Ok(Vec::from_iter(self.without_grants(row, std::slice::from_ref(grant))?))
-    }
-
-    fn remove_owner(
+    pub(in crate::owners) fn remove_credential(
         &self,
         view: &View,
-        project: &Project,
-        owner: &Subject,
-    ) -> Result<Vec<Command>, AppError> {
-        let mut project = self.current_project(view, project)?;
-        let owner_kind = assignee(owner).kind;
-        let ids = ids_of(owner);
-        project.owners.retain(|(kind, id)| *kind != owner_kind || !ids.contains(id));
-        Ok(vec![self.projects.put_command(view, &project)?])
-    }
-
-    fn remove_credential(
-        &self,
-        view: &View,
-        project: &Project,
+        mut project: Project,
         credential: &ProjectCredential,
     ) -> Result<Vec<Command>, AppError> {
-        let mut project = self.current_project(view, project)?;
         project.credentials.retain(|own| own != credential);
         let put = self.projects.put_command(view, &project)?;
         Ok(revocation(view, credential)?.into_iter().chain([put]).collect())
@@ -170,11 +145,6 @@ impl Owners {
             .cloned()
             .ok_or(AppError::NO_SUCH_PROJECT)
     }
-}
-
-/// Returns a plan whose commands do not depend on the state.
-fn fixed<'a>(commands: Vec<Command>) -> Plan<'a> {
-    Box::new(move |_: &View| Ok(commands.clone()))
 }
 
 /// Returns the action and the name for the audit record.
