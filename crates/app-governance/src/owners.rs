@@ -25,11 +25,9 @@ use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::access_event::AccessEventKind;
-use hyperion_vault_core::auth::SettingKind;
 use hyperion_vault_core::policy::{Principal, ProjectPermit};
 use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_core::project::{AccessLevel, PROJECT_ENVIRONMENTS_MAX, Project};
-use hyperion_vault_core::state::table::cluster_settings;
+use hyperion_vault_core::project::{AccessLevel, PROJECT_ENVIRONMENTS_MAX};
 use hyperion_vault_core::time::Timestamp;
 
 pub use credentials::{ListedCredential, NewCredential, ProjectToken};
@@ -40,9 +38,9 @@ pub use members::Grantee;
 pub use requests::{ListedRequest, ListedStep, NewRequest, RequestAction};
 pub use temporary::{ListedGrant, TemporaryChange};
 
-use crate::projects::Projects;
 pub use crate::projects::actor::full_folder;
 use crate::projects::actor::{caller_name, direct_event};
+use crate::projects::{Projects, named_at};
 use crate::review::AccessReview;
 
 pub struct Owners {
@@ -66,10 +64,7 @@ impl Owners {
     /// Returns the earliest time of the audit records that the caller may see, or `None` for an admin. An owner sees
     /// them from when the project got its name, because earlier records may belong to another project of that name.
     pub fn visible_since(&self, permit: &ProjectPermit) -> Result<Option<Timestamp>, AppError> {
-        let name = Project::row_name(permit.folder()).ok_or(AppError::NO_SUCH_PROJECT)?;
-        let row =
-            cluster_settings::get(&*self.replica.view(), &Project::namespace(), SettingKind::Project, &name)?;
-        let created_at = row.ok_or(AppError::NO_SUCH_PROJECT)?.created_at;
+        let created_at = named_at(&self.replica.view(), permit.folder())?.ok_or(AppError::NO_SUCH_PROJECT)?;
         Ok((!permit.is_admin()).then_some(created_at))
     }
 

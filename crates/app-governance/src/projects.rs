@@ -31,7 +31,8 @@ mod warnings;
 
 use std::sync::Arc;
 
-use hyperion_vault_app::access::identity::{IdentityReader, ResolveError};
+use hyperion_vault_app::access::identity::{Assignments, IdentityReader, ResolveError};
+use hyperion_vault_app::cluster_settings::ClusterSettings;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::{Resolved, SecretMounts};
 use hyperion_vault_app::ports::View;
@@ -46,7 +47,6 @@ use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Principal, ProjectPermit};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::project::Project;
-use hyperion_vault_core::state::command::PutClusterSetting;
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::{Bearer, Command, find_bearer};
 use hyperion_vault_core::time::Timestamp;
@@ -133,13 +133,18 @@ impl Projects {
 
     /// Returns the command that creates or replaces the project's record.
     pub(crate) fn put_command(&self, view: &View, project: &Project) -> Result<Command, AppError> {
-        let mount = Project::namespace();
-        let name = row_name(&project.folder)?;
         let setting = ClusterSetting::Project(Box::new(project.clone()));
-        let mac = self.grants.mac(&cluster_settings::mac_input(&mount, &name, &setting)?)?;
-        let replaces =
-            cluster_settings::get(&**view, &mount, SettingKind::Project, &name)?.map(|old| old.mac);
-        Ok(Command::PutClusterSetting(PutClusterSetting { mount, name, setting, mac, replaces }))
+        let replaces = stored_row(view, &project.folder)?.map(|old| old.mac);
+        self.settings().put_command(&Project::namespace(), &row_name(&project.folder)?, setting, replaces)
+    }
+
+    fn settings(&self) -> ClusterSettings {
+        ClusterSettings::new(Arc::clone(&self.replica), Arc::clone(&self.grants))
+    }
+
+    pub(crate) fn assignments<'a>(&'a self, view: &'a View) -> Result<Assignments<'a>, AppError> {
+        let reader = IdentityReader::new(view, &self.grants);
+        Ok(Assignments { reader, entropy: &*self.entropy, now: self.replica.now(view)? })
     }
 
     /// Returns the mount that contains a project's folder, or `None` if that mount is disabled.
@@ -154,9 +159,7 @@ impl Projects {
     }
 
     fn find(&self, view: &View, folder: &SecretName) -> Result<Option<Project>, AppError> {
-        let row =
-            cluster_settings::get(&**view, &Project::namespace(), SettingKind::Project, &row_name(folder)?)?;
-        row.map_or(Ok(None), |row| self.open(row))
+        stored_row(view, folder)?.map_or(Ok(None), |row| self.open(row))
     }
 
     fn open(&self, row: StoredSetting) -> Result<Option<Project>, AppError> {
@@ -204,9 +207,11 @@ impl Projects {
 
 /// Returns when the project at `folder` got that name.
 pub(crate) fn named_at(view: &View, folder: &SecretName) -> Result<Option<Timestamp>, AppError> {
-    let row =
-        cluster_settings::get(&**view, &Project::namespace(), SettingKind::Project, &row_name(folder)?)?;
-    Ok(row.map(|row| row.created_at))
+    Ok(stored_row(view, folder)?.map(|row| row.created_at))
+}
+
+fn stored_row(view: &View, folder: &SecretName) -> Result<Option<StoredSetting>, AppError> {
+    Ok(cluster_settings::get(&**view, &Project::namespace(), SettingKind::Project, &row_name(folder)?)?)
 }
 
 fn row_name(folder: &SecretName) -> Result<AuthName, AppError> {

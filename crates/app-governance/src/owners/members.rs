@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use hyperion_vault_app::access::identity::{Assignee, Assignments, IdentityReader, RoleChange};
+use hyperion_vault_app::access::identity::{Assignee, RoleChange};
 use hyperion_vault_app::access::logins::INVITED;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
@@ -67,11 +67,6 @@ impl Owners {
         Ok(directory)
     }
 
-    pub(super) fn assignments<'a>(&'a self, view: &'a View) -> Result<Assignments<'a>, AppError> {
-        let reader = IdentityReader::new(view, &self.settings.grants);
-        Ok(Assignments { reader, entropy: &*self.entropy, now: self.replica.now(view)? })
-    }
-
     /// Sets the lasting level of a person or group in each of the named environments, and returns their full name.
     ///
     /// A lasting level ends the temporary grants that it makes redundant. The level `none` ends all their temporary
@@ -93,7 +88,7 @@ impl Owners {
             if !change.given.is_empty() {
                 check_recipient(&project, grantee, &subject, row.as_ref())?;
             }
-            let assignments = self.assignments(view)?;
+            let assignments = self.projects.assignments(view)?;
             let rewinds = timeline::rewound(&**view)?.count;
             let mut given = change.given.clone();
             let mut ended = Vec::new();

@@ -179,7 +179,7 @@ impl Owners {
         audit.set_name(&format!("{}:{}", subject.kind.as_str(), subject.name));
         let plan = |view: &View| {
             let project = self.projects.record(view, permit)?;
-            let assignments = self.assignments(view)?;
+            let assignments = self.projects.assignments(view)?;
             let given = self.new_grants(view, permit, &project, change)?;
             if !given.is_empty() {
                 check_recipient(&project, grantee, &subject, self.login_row(view, &subject)?.as_ref())?;

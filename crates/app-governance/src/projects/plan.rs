@@ -5,7 +5,7 @@
 
 use std::fmt::Display;
 
-use hyperion_vault_app::access::identity::{Assignments, IdentityReader};
+use hyperion_vault_app::access::identity::Assignments;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::secrets::steps::SecretStep;
@@ -170,9 +170,7 @@ impl<'a, 'c> Planner<'a, 'c> {
     }
 
     pub(super) fn assignments(&self) -> Result<Assignments<'a>, AppError> {
-        let projects = self.projects;
-        let reader = IdentityReader::new(self.view, &projects.grants);
-        Ok(Assignments { reader, entropy: &*projects.entropy, now: projects.replica.now(self.view)? })
+        self.projects.assignments(self.view)
     }
 
     /// Parses the name of another project, which must be in the same mount.

@@ -140,7 +140,7 @@ impl Projects {
         Err(Refusal::RoleExists.into())
     }
 
-    fn creation(&self, new: &NewRole) -> Result<Command, AppError> {
+    pub(super) fn creation(&self, new: &NewRole) -> Result<Command, AppError> {
         let mut create = CreateRole {
             name: new.name.clone(),
             description: new.description.clone(),

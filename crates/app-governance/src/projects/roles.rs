@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use hyperion_vault_app::access::roles::NewRole;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_core::mount::Mount;
@@ -16,7 +17,7 @@ use hyperion_vault_core::project::{
 };
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::Command;
-use hyperion_vault_core::state::command::{CreateRole, SetRules};
+use hyperion_vault_core::state::command::SetRules;
 use hyperion_vault_core::state::table::roles;
 
 use super::plan::{Planner, name_conflict, parse_environment};
@@ -131,6 +132,14 @@ impl Projects {
             }
         }
         Ok(None)
+    }
+
+    /// Returns the signed command that gives `role` these rules. It must have been verified, because it is signed again.
+    pub(super) fn rules_command(&self, role: &Role, rules: Vec<Rule>) -> Result<Command, AppError> {
+        let mut set =
+            SetRules { name: role.name.clone(), rules, mac: None, created_at: Some(role.created_at) };
+        set.mac = Some(self.grants.mac(&set.mac_input(role))?);
+        Ok(Command::SetRules(set))
     }
 
     /// Returns `None` if the role does not exist or its row fails verification.
@@ -296,19 +305,14 @@ impl Planner<'_, '_> {
         if let Some(emptied) = self.projects.role(self.view, name)? {
             return self.set_rules(&emptied, rules);
         }
-        let mut create =
-            CreateRole { name: name.clone(), description: None, is_admin: false, rules, mac: None };
-        create.mac = Some(self.projects.grants.mac(&create.mac_input())?);
-        self.plan.commands.push(Command::CreateRole(create));
+        let new = NewRole { name: name.clone(), description: None, is_admin: false, rules };
+        self.plan.commands.push(self.projects.creation(&new)?);
         Ok(())
     }
 
     /// `role` must have been verified, because it is signed again.
     pub(super) fn set_rules(&mut self, role: &Role, rules: Vec<Rule>) -> Result<(), AppError> {
-        let mut set =
-            SetRules { name: role.name.clone(), rules, mac: None, created_at: Some(role.created_at) };
-        set.mac = Some(self.projects.grants.mac(&set.mac_input(role))?);
-        self.plan.commands.push(Command::SetRules(set));
+        self.plan.commands.push(self.projects.rules_command(role, rules)?);
         Ok(())
     }
 }

@@ -70,7 +70,7 @@ impl Owners {
         holder: &Subject,
         ending: &Ending,
     ) -> Result<Vec<Command>, AppError> {
-        let assignments = self.assignments(view)?;
+        let assignments = self.projects.assignments(view)?;
         let assignee = assignee(holder);
         let command = match ending {
             Ending::Unassign(grant) => assignments.revise(&assignee, |record| unassign(record, grant))?,

@@ -101,7 +101,7 @@ impl RequestContext<'_> {
     pub(super) fn store(&self, entity: Identity) -> Result<Option<Command>, AppError> {
         let old = self.people.reader.get(IdentityKind::Entity, entity.id)?;
         let new = Identity { expires: false, ..entity };
-        self.owners.assignments(self.view)?.command([Revised { old, new }], false)
+        self.owners.projects.assignments(self.view)?.command([Revised { old, new }], false)
     }
 }
 

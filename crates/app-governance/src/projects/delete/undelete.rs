@@ -2,10 +2,8 @@
 //! that the deletion revoked, temporary access and previews stay gone.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use hyperion_vault_app::access::identity::{Revised, RightsReader, RoleChange};
-use hyperion_vault_app::cluster_settings::ClusterSettings;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::date;
 use hyperion_vault_app::secrets::environments::can_be_undeleted;
@@ -185,8 +183,7 @@ impl Planner<'_, '_> {
     ) -> Result<(), AppError> {
         let assignments = self.assignments()?;
         let rights = RightsReader::new(assignments.reader)?;
-        let settings =
-            ClusterSettings::new(Arc::clone(&self.projects.replica), Arc::clone(&self.projects.grants));
+        let settings = self.projects.settings();
         let mut records = BTreeMap::new();
         for member in &deleted.members {
             let Some(stored) = assignments.reader.find(member.kind, UniqueKey::Id(member.id))? else {

@@ -8,7 +8,6 @@ use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::project::{AccessLevel, Project};
 use hyperion_vault_core::project_preview::PreviewMap;
 use hyperion_vault_core::state::Command;
-use hyperion_vault_core::state::command::SetRules;
 use hyperion_vault_core::state::table::secrets;
 
 use crate::projects::{NO_SUCH_ENVIRONMENT, Projects, folder};
@@ -50,11 +49,7 @@ impl Projects {
             let role = role.ok_or_else(|| AppError::internal("a confined role has no row"))?;
             let mut added = reach.rules(&permit.caller().mount, level).map_err(AppError::internal)?;
             added.retain(|rule| !role.rules.contains(rule));
-            let rules = [role.rules.clone(), added].concat();
-            let mut set =
-                SetRules { name: role.name.clone(), rules, mac: None, created_at: Some(role.created_at) };
-            set.mac = Some(self.grants.mac(&set.mac_input(&role))?);
-            commands.push(Command::SetRules(set));
+            commands.push(self.rules_command(&role, [role.rules.clone(), added].concat())?);
         }
         for environment in project.environments.iter_mut().filter(|it| it.name.as_str() == name) {
             environment.is_folder = true;

@@ -9,8 +9,6 @@ use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::notification::Destination;
 use hyperion_vault_core::project_rename::moved;
 use hyperion_vault_core::secret::Secret;
-use hyperion_vault_core::state::Command;
-use hyperion_vault_core::state::command::PutClusterSetting;
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::table::secrets::{self, Scope};
 
@@ -82,9 +80,8 @@ impl Planner<'_, '_> {
             let Some(new) = moved(path, from.as_str(), to.as_str()) else { continue };
             self.add_step("move", format_args!("the notifications about {path} to {new}"));
             *path = new;
-            let mut put = PutClusterSetting { mount, name, setting, mac, replaces: Some(mac) };
-            put.mac = self.projects.grants.mac(&put.mac_input()?)?;
-            self.plan.commands.push(Command::PutClusterSetting(put));
+            let put = self.projects.settings().put_command(&mount, &name, setting, Some(mac))?;
+            self.plan.commands.push(put);
         }
         Ok(())
     }
