@@ -12,6 +12,7 @@ use hyperion_vault_core::shell::ShellCommand;
 
 use super::delete::remember::is_undeletable;
 use super::delete::undelete::{only_for_admins, undelete_command};
+use super::participants::Participants;
 use super::previews::NOT_GRANTED;
 use super::{ProjectSummary, Projects};
 
@@ -82,7 +83,11 @@ impl Projects {
             _ => return None,
         };
         let environment = project.environment_at(name)?;
-        self.may_request(caller, project, environment).ok()?.then(|| {
+        let rule = Some(environment.request_rule()).filter(|rule| rule.is_on)?;
+        let view = self.replica.view();
+        // They need not be able to see the project.
+        let person = Participants::new(self, &view).ok()?.caller(caller).ok()??;
+        person.may_ask(project, rule).then(|| {
             // The options come after the project, so that the user can append more. A folder that starts with `-` is
             // printed as a full path, so that it is not parsed as an option.
             let argument = match project.folder.as_str() {

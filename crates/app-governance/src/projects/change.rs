@@ -143,7 +143,7 @@ impl Projects {
     fn report(&self, permit: &ProjectPermit, plan: Plan<'_>) -> Result<ChangeReport, AppError> {
         let view = self.replica.view();
         let digest = plan.digest();
-        let project = plan.project.map(|project| self.summarize(&view, permit.caller(), &project, &[], true));
+        let project = plan.project.map(|project| self.summarize(&view, permit.caller(), &project, true));
         let mut project = project.transpose()?;
         if let Some(project) = &mut project {
             project.environments.retain(|it| plan.missing.iter().all(|name| name.as_str() != it.name));

@@ -53,7 +53,7 @@ pub struct LayerSummary {
 }
 
 /// What a project records about the environment to which a secret belongs.
-#[derive(PartialEq, Eq)]
+#[derive(Default, PartialEq, Eq)]
 pub struct EnvironmentOfSecret {
     pub project: String,
     pub environment: String,

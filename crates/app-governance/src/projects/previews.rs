@@ -105,7 +105,7 @@ impl Projects {
             steps: Vec::from_iter(plan.describe(change.is_dry_run)),
             warnings: Vec::new(),
             plan: None,
-            project: Some(self.summarize(&view, &caller, &plan.project, &[], can_manage)?),
+            project: Some(self.summarize(&view, &caller, &plan.project, can_manage)?),
         })
     }
 

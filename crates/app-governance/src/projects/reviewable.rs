@@ -18,10 +18,7 @@ impl Projects {
         let view = self.replica.view();
         let projects = match (name, caller.authorize_review().is_ok()) {
             (None, true) => return Ok(None),
-            (Some(name), true) => {
-                let (_, folder) = self.locate(caller, name)?.ok_or(AppError::NO_SUCH_PROJECT)?;
-                vec![self.find(&view, &folder)?.ok_or(AppError::NO_SUCH_PROJECT)?.id]
-            }
+            (Some(name), true) => vec![self.find_unchecked(&view, caller, name)?.1.id],
             (Some(name), false) => vec![self.record(&view, &self.authorize(caller, name)?)?.id],
             (None, false) => {
                 let identities = self.identities_of(&view, caller)?;

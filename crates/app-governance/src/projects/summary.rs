@@ -87,10 +87,9 @@ impl Projects {
         view: &View,
         caller: &Principal,
         project: &Project,
-        unadopted: &[Child],
         can_manage: bool,
     ) -> Result<ProjectSummary, AppError> {
-        let summary = without_owners(view, caller, (project, &self.all(view)?), unadopted, can_manage)?;
+        let summary = without_owners(view, caller, (project, &self.all(view)?), &[], can_manage)?;
         Ok(ProjectSummary { owners: self.owners(view, project)?, ..summary })
     }
 

@@ -50,14 +50,7 @@ impl Planner<'_, '_> {
         let all_after = &Vec::from_iter(others().chain(&after).cloned());
         let repaired = match change {
             Change::Layers(change) if !change.add.is_empty() => change.environments.as_slice(),
-            Change::Layers(_)
-            | Change::Put(_)
-            | Change::Rename { .. }
-            | Change::Delete { .. }
-            | Change::Undelete { .. }
-            | Change::Owners(_)
-            | Change::Settings(_)
-            | Change::RequestRule(_) => &[],
+            _ => &[],
         };
         let is_rename = matches!(change, Change::Rename { .. });
         let own = Transition { before, after: after.as_ref(), all_before, all_after, repaired, is_rename };

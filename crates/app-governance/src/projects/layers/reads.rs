@@ -97,11 +97,7 @@ fn missing_map_above(
     Ok(is_missing.then(|| EnvironmentOfSecret {
         project: project.folder.to_string(),
         environment: environment.name.to_string(),
-        id: None,
-        layers: Vec::new(),
-        expand: false,
-        mask: false,
         has_map: true,
-        has_renames: false,
+        ..EnvironmentOfSecret::default()
     }))
 }
