@@ -101,14 +101,8 @@ impl Projects {
         if is_dry_run {
             return Ok(self.report(permit, first)?);
         }
-        let mut records: Vec<_> =
-            first.secrets.iter().flat_map(|step| step.records(mount, &prepared, audit)).collect();
-        let class = batch([prepared.as_slice(), first.commands.as_slice()].concat())?
-            .reserve_use(&*self.replica.view())?;
-        for record in &mut records {
-            record.set_reserve_use(class);
-            record.record_before_change().await?;
-        }
+        let records = first.secrets.iter().flat_map(|step| step.records(mount, &prepared, audit)).collect();
+        let expected = [prepared.as_slice(), first.commands.as_slice()].concat();
         // The state may have changed during a slow KMS call, so plan again and reuse only the ciphertexts.
         let replan = |view: &View| {
             let plan = plan_from(view, true)?;
@@ -118,18 +112,34 @@ impl Projects {
             let commands: Vec<Command> = prepared.iter().chain(&plan.commands).cloned().collect();
             Ok((commands, plan))
         };
-        let error = match self.replica.try_change_all(replan, audit).await {
-            Ok(plan) => return Ok(self.report(permit, plan)?),
-            Err(error) => error,
-        };
-        let outcome = match &error {
-            ChangeError::Refused(_) => AuditOutcome::Conflict,
-            ChangeError::Failed(_) => AuditOutcome::Unavailable,
+        let plan = self.commit_recorded(records, expected, replan, audit).await?;
+        Ok(self.report(permit, plan)?)
+    }
+
+    /// Writes the audit `records` of the secrets that the `expected` commands change, and then commits `plan`. If that
+    /// fails, it retracts them.
+    pub(super) async fn commit_recorded<T>(
+        &self,
+        mut records: Vec<AuditContext>,
+        expected: Vec<Command>,
+        plan: impl Fn(&View) -> Result<(Vec<Command>, T), ChangeError>,
+        audit: &mut AuditContext,
+    ) -> Result<T, ChangeError> {
+        let class = batch(expected)?.reserve_use(&*self.replica.view())?;
+        for record in &mut records {
+            record.set_reserve_use(class);
+            record.record_before_change().await?;
+        }
+        let result = self.replica.try_change_all(plan, audit).await;
+        let outcome = match &result {
+            Ok(_) => return result,
+            Err(ChangeError::Refused(_)) => AuditOutcome::Conflict,
+            Err(ChangeError::Failed(_)) => AuditOutcome::Unavailable,
         };
         for record in &mut records {
             record.retract(outcome).await?;
         }
-        Err(error)
+        result
     }
 
     /// Fails if the state machine would refuse the plan's commands, so that no value is encrypted in vain.

@@ -10,9 +10,8 @@ mod plan;
 use hyperion_vault_app::access::previews::{PreviewJob, map_of};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
-use hyperion_vault_app::state::batch::batch;
 use hyperion_vault_app::state::replica::ChangeError;
-use hyperion_vault_audit::{AuditContext, Outcome};
+use hyperion_vault_audit::AuditContext;
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::SecretName;
@@ -187,12 +186,7 @@ impl Projects {
     ) -> Result<PreviewPlan, ChangeError> {
         let step = self.replica.check_state(|view| Ok(decide(view)?)).await?.secret_step();
         let prepared = self.secrets.prepare_steps(InternalCall, step.as_slice(), mount, false, audit).await?;
-        let mut records = step.as_ref().map(|step| step.records(mount, &prepared, audit)).unwrap_or_default();
-        let class = batch(prepared.clone())?.reserve_use(&*self.replica.view())?;
-        for record in &mut records {
-            record.set_reserve_use(class);
-            record.record_before_change().await?;
-        }
+        let records = step.as_ref().map(|step| step.records(mount, &prepared, audit)).unwrap_or_default();
         // The state may have changed during a slow KMS call, so plan again and reuse only the ciphertext.
         let replan = |view: &View| {
             let mut plan = decide(view)?;
@@ -208,15 +202,6 @@ impl Projects {
             }
             Ok((commands, plan))
         };
-        let result = self.replica.try_change_all(replan, audit).await;
-        let outcome = match &result {
-            Ok(_) => return result,
-            Err(ChangeError::Refused(_)) => Outcome::Conflict,
-            Err(ChangeError::Failed(_)) => Outcome::Unavailable,
-        };
-        for record in &mut records {
-            record.retract(outcome).await?;
-        }
-        result
+        self.commit_recorded(records, prepared.clone(), replan, audit).await
     }
 }
