@@ -8,14 +8,13 @@ mod directory;
 mod jobs;
 mod lifetime;
 mod recipe;
-mod snippet;
+pub(crate) mod snippet;
 mod source;
 mod trigger;
 
 use std::sync::Arc;
 
 use hyperion_vault_app::access::auth_mounts::AuthMounts;
-use hyperion_vault_app::access::client_setup::ClientSetup;
 use hyperion_vault_app::access::logins::{Entry, Logins, Mode};
 use hyperion_vault_app::access::roles::{NewRole, Roles};
 use hyperion_vault_app::cluster_settings::auth_name;
@@ -118,33 +117,6 @@ impl Setup {
             snippet::for_answers(answers, snippet::Source::Folder(&source.name), self.logins.client_setup());
         let instructions = source.warning + &run.describe_limit(answers)? + &instructions;
         Ok(SetupResult { created: run.created, instructions, snippet: run.remarks + &snippet })
-    }
-}
-
-impl Answers {
-    /// Returns the instructions and the snippet for a project's CI login, which the `owners` module has created.
-    pub(crate) fn result(
-        &self,
-        created: Vec<String>,
-        project: &str,
-        environment: &str,
-        clients: &ClientSetup,
-    ) -> SetupResult {
-        let source = snippet::Source::Environment { project, name: environment };
-        let (instructions, snippet) = snippet::for_answers(self, source, clients);
-        SetupResult { created, instructions, snippet }
-    }
-
-    /// Like [`Answers::result`], for a login whose jobs each have a preview in the environment.
-    pub(crate) fn preview_result(
-        &self,
-        created: Vec<String>,
-        project: &str,
-        environment: &str,
-        clients: &ClientSetup,
-    ) -> SetupResult {
-        let (instructions, snippet) = snippet::for_previews(self, project, environment, clients);
-        SetupResult { created, instructions, snippet }
     }
 }
 

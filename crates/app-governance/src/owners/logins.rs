@@ -20,7 +20,7 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::duration;
 
 use super::{NewCredential, Owners, audited_level, full_folder};
-use crate::setup::{Answers, Provider, Question, SetupResult};
+use crate::setup::{Answers, Provider, Question, SetupResult, snippet};
 
 pub const LOGIN_PROVIDERS: [Provider; 3] = [Provider::GitHub, Provider::GitLab, Provider::Kubernetes];
 
@@ -82,15 +82,16 @@ impl Owners {
         let clients = self.logins.client_setup();
         let (project, _) = answers.get("folder").rsplit_once('/').unwrap_or_default();
         let Some(inherited) = inherited else {
-            return Ok(answers.result(created, project, new.environment, clients));
+            let source = snippet::Source::Environment { project, name: new.environment };
+            let (instructions, snippet) = snippet::for_answers(&answers, source, clients);
+            return Ok(SetupResult { created, instructions, snippet });
         };
-        let mut result = answers.preview_result(created, project, new.environment, clients);
-        let warning = format!(
-            "Whoever can push a branch and request its merge can now read {}. ",
+        let (instructions, snippet) = snippet::for_previews(&answers, project, new.environment, clients);
+        let instructions = format!(
+            "Whoever can push a branch and request its merge can now read {}. {instructions}",
             inherited.join(", ")
         );
-        result.instructions.insert_str(0, &warning);
-        Ok(result)
+        Ok(SetupResult { created, instructions, snippet })
     }
 
     /// Returns the kind of login role that the auth method at `path` stores. Fails unless an admin has configured that

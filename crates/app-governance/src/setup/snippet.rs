@@ -54,7 +54,7 @@ delete-preview:
 
 /// What a workload reads.
 #[derive(Clone, Copy)]
-pub(super) enum Source<'a> {
+pub(crate) enum Source<'a> {
     Folder(&'a str),
     Environment { project: &'a str, name: &'a str },
 }
@@ -70,7 +70,7 @@ impl<'a> Source<'a> {
 }
 
 /// Returns the instructions and the snippet.
-pub(super) fn for_answers(answers: &Answers, source: Source<'_>, clients: &ClientSetup) -> (String, String) {
+pub(crate) fn for_answers(answers: &Answers, source: Source<'_>, clients: &ClientSetup) -> (String, String) {
     let [url, path, role] = ["vault_url", "path", "login_role"].map(|key| answers.get(key));
     let ca = clients.ca_fingerprint();
     let login = login_command(if url.is_empty() { "URL" } else { url }, ca);
@@ -115,7 +115,7 @@ fn deployment(answers: &Answers, source: Source<'_>, clients: &ClientSetup) -> (
 }
 
 /// Returns the instructions and the snippet for jobs that create, use and delete their previews.
-pub(super) fn for_previews(
+pub(crate) fn for_previews(
     answers: &Answers,
     project: &str,
     environment: &str,
