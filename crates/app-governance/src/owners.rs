@@ -83,10 +83,11 @@ impl Owners {
                     "permission denied: an admin has not allowed the owners of this project to invite people",
                 ));
             }
+            let mount = &permit.caller().mount;
             let mut roles = Vec::new();
             for (environment, level) in access {
                 if let Some(level) = parse_level(level)? {
-                    roles.push(self.projects.confined_role(view, permit, &project, environment, level)?);
+                    roles.push(self.projects.confined_role(view, mount, &project, environment, level)?);
                 }
             }
             if roles.is_empty() {

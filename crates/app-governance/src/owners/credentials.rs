@@ -157,7 +157,7 @@ impl Owners {
             Ok(Some(level)) => level,
             _ => return Err(AppError::Invalid("the level must be read or write".to_owned())),
         };
-        let role = self.projects.confined_role(view, permit, &project, new.environment, level)?;
+        let role = self.projects.confined_role(view, &caller.mount, &project, new.environment, level)?;
         let name = parse_name(new.name)?;
         project.credentials = existing_credentials(view, &project)?;
         if project.credentials.iter().any(|own| own.name == name) {

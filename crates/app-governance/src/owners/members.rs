@@ -14,6 +14,7 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::access_event::AccessEventKind;
 use hyperion_vault_core::auth::{AuthName, ClusterSetting};
 use hyperion_vault_core::identity::IdentityKind;
+use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::policy_name::PolicyNames;
@@ -130,23 +131,24 @@ impl Owners {
         (project, subject): (&Project, &Subject),
         access: &BTreeMap<String, String>,
     ) -> Result<RoleChange, AppError> {
+        let mount = &permit.caller().mount;
         let mut change = RoleChange::default();
         for (name, wanted) in access {
             let wanted = parse_level(wanted)?;
             let environment = project.environment(name).ok_or(crate::projects::NO_SUCH_ENVIRONMENT)?;
             let reach = self.projects.reach(view, project, environment)?;
             for level in [AccessLevel::Read, AccessLevel::Write] {
-                let former = self.projects.former_role(view, &permit.caller().mount, &reach, level)?;
+                let former = self.projects.former_role(view, mount, &reach, level)?;
                 change.lost.extend(former.clone().filter(|_| wanted < Some(level)));
                 change.taken.extend(former);
                 let role = environment.role(level);
                 if wanted == Some(level) {
-                    change.given.push(self.projects.confined_role(view, permit, project, name, level)?);
+                    change.given.push(self.projects.confined_role(view, mount, project, name, level)?);
                     continue;
                 }
                 // An owner may neither give nor remove a role to which an admin has added other access.
                 if !permit.is_admin() && subject.direct_roles().contains(role) {
-                    self.check_owner_may_remove(view, permit, (project, subject), environment, level)?;
+                    self.check_owner_may_remove(view, mount, (project, subject), environment, level)?;
                 }
                 change.taken.push(role.clone());
                 change.lost.extend((wanted < Some(level)).then(|| role.clone()));
@@ -159,17 +161,17 @@ impl Owners {
     fn check_owner_may_remove(
         &self,
         view: &View,
-        permit: &ProjectPermit,
+        mount: &Mount,
         (project, subject): (&Project, &Subject),
         environment: &Environment,
         level: AccessLevel,
     ) -> Result<(), AppError> {
         let name = environment.name.as_str();
-        match self.projects.confined_role(view, permit, project, name, level) {
+        match self.projects.confined_role(view, mount, project, name, level) {
             Err(AppError::Conflict(_)) => {}
             other => return other.map(drop),
         }
-        let advice = self.projects.layer_advice(view, &permit.caller().mount, project, name, level)?;
+        let advice = self.projects.layer_advice(view, mount, project, name, level)?;
         let advice = advice.unwrap_or_else(|| format!("ask an admin to take it from {}", subject.name));
         Err(AppError::Conflict(format!(
             "an admin has changed the role {}; {advice}",

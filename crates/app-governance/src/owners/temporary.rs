@@ -279,7 +279,7 @@ impl Owners {
         self.entropy.fill(&mut id);
         let grant = TemporaryGrant {
             id: IdentityId::from_bytes(id),
-            role: self.projects.confined_role_in(view, mount, project, environment, terms.level)?,
+            role: self.projects.confined_role(view, mount, project, environment, terms.level)?,
             project: project.id,
             given_at: moment.now,
             ends_at: moment.now.plus(terms.duration),

@@ -11,7 +11,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::{RoleName, SecretName};
-use hyperion_vault_core::policy::{Action, PathPattern, ProjectPermit, Role, Rule};
+use hyperion_vault_core::policy::{Action, PathPattern, Role, Rule};
 use hyperion_vault_core::project::{
     AccessLevel, EnvironmentName, InvalidRulePath, Place, Project, Reach, rule_path,
 };
@@ -31,19 +31,7 @@ impl Projects {
     ///
     /// # Errors
     /// [`AppError::Conflict`] if an admin has widened or deleted it.
-    pub fn confined_role(
-        &self,
-        view: &View,
-        permit: &ProjectPermit,
-        project: &Project,
-        environment: &str,
-        level: AccessLevel,
-    ) -> Result<RoleName, AppError> {
-        self.confined_role_in(view, &permit.caller().mount, project, environment, level)
-    }
-
-    /// Like [`Projects::confined_role`], without a permit. This is for grants that an access request has authorized.
-    pub(crate) fn confined_role_in(
+    pub(crate) fn confined_role(
         &self,
         view: &View,
         mount: &Mount,

@@ -55,7 +55,7 @@ impl AccessReview {
                     let Some(mount) = projects.mount_of(&project.folder)? else { continue };
                     for (environment, level) in held {
                         let name = environment.name.as_str();
-                        if let Ok(role) = projects.confined_role_in(&view, &mount, project, name, level) {
+                        if let Ok(role) = projects.confined_role(&view, &mount, project, name, level) {
                             overview.others.retain(|other| other.role() != Some(&role));
                         }
                     }

@@ -44,10 +44,11 @@ impl Projects {
             return Err(unsuitable("has other secrets below it"));
         }
         reach.own.is_folder = true;
+        let mount = &permit.caller().mount;
         for level in [AccessLevel::Read, AccessLevel::Write] {
-            let role = self.role(view, &self.confined_role(view, permit, project, name, level)?)?;
+            let role = self.role(view, &self.confined_role(view, mount, project, name, level)?)?;
             let role = role.ok_or_else(|| AppError::internal("a confined role has no row"))?;
-            let mut added = reach.rules(&permit.caller().mount, level).map_err(AppError::internal)?;
+            let mut added = reach.rules(mount, level).map_err(AppError::internal)?;
             added.retain(|rule| !role.rules.contains(rule));
             commands.push(self.rules_command(&role, [role.rules.clone(), added].concat())?);
         }
