@@ -46,7 +46,7 @@ use hyperion_vault_core::mount::{Mount, MountId};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Principal, ProjectPermit};
 use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_core::project::Project;
+use hyperion_vault_core::project::{PROJECTS_MAX, Project};
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::{Bearer, Command, find_bearer};
 use hyperion_vault_core::time::Timestamp;
@@ -208,6 +208,15 @@ impl Projects {
 /// Returns when the project at `folder` got that name.
 pub(crate) fn named_at(view: &View, folder: &SecretName) -> Result<Option<Timestamp>, AppError> {
     Ok(stored_row(view, folder)?.map(|row| row.created_at))
+}
+
+/// Returns the projects of all mounts without verifying their rows, for uses that grant nothing.
+pub(crate) fn unverified(view: &View) -> Result<Vec<Project>, AppError> {
+    let rows =
+        cluster_settings::page(&**view, &Project::namespace(), SettingKind::Project, None, PROJECTS_MAX)?;
+    let project =
+        |setting| if let ClusterSetting::Project(project) = setting { Some(*project) } else { None };
+    Ok(rows.into_iter().map(|row| row.setting).filter_map(project).collect())
 }
 
 fn stored_row(view: &View, folder: &SecretName) -> Result<Option<StoredSetting>, AppError> {

@@ -191,7 +191,7 @@ impl Planner<'_, '_> {
             if let Some(holders) = self.holders.of(name) {
                 members.extend(holders.identities.iter().copied());
                 is_held |= holders.count > holders.identities.len() || members.len() > UNASSIGNED_MAX;
-                self.warn(format!("the holders of {name} lose access: {}", self.holders.describe(name)));
+                self.warn_about_holders(name, "lose access");
             }
             if is_held {
                 self.add_step("remove", format_args!("all rules of role {name}, which is still assigned"));

@@ -22,7 +22,7 @@ pub struct ProjectSummary {
 
 #[derive(Debug, Clone)]
 pub struct EnvironmentSummary {
-    /// `None` if the environment is not adopted yet, or if some node does not support IDs.
+    /// `None` if the environment is not adopted yet.
     pub id: Option<EnvironmentId>,
     pub name: String,
     /// The name of its map or folder in the mount.
@@ -57,7 +57,7 @@ pub struct LayerSummary {
 pub struct EnvironmentOfSecret {
     pub project: String,
     pub environment: String,
-    /// `None` until all nodes support IDs.
+    /// `None` if the secret is below an environment whose map is missing.
     pub id: Option<EnvironmentId>,
     pub layers: Vec<LayerSummary>,
     pub expand: bool,

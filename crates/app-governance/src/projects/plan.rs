@@ -169,6 +169,13 @@ impl<'a, 'c> Planner<'a, 'c> {
         }
     }
 
+    /// Says what happens to the holders of a role, if it has any.
+    pub(super) fn warn_about_holders(&mut self, role: &RoleName, effect: impl Display) {
+        if self.holders.of(role).is_some() {
+            self.warn(format!("the holders of {role} {effect}: {}", self.holders.describe(role)));
+        }
+    }
+
     pub(super) fn assignments(&self) -> Result<Assignments<'a>, AppError> {
         self.projects.assignments(self.view)
     }

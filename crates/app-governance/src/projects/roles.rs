@@ -245,14 +245,12 @@ impl Planner<'_, '_> {
             }
         }
         let passed_over = recorded.or(Some(&usual).filter(|name| !claimed.contains(*name)));
-        if let Some(old) = passed_over.filter(|old| self.holders.of(old).is_some())
+        if let Some(old) = passed_over
             && let Some(role) = self.projects.role(self.view, old)?
             && role.rules.iter().any(|rule| rule.path.covers(self.mount().path(), path.as_str()))
         {
-            let holders = self.holders.describe(old);
-            self.warn(format!(
-                "the holders of {old} keep their access to {path}, and only an admin can remove it: {holders}"
-            ));
+            let effect = format!("keep their access to {path}, and only an admin can remove it");
+            self.warn_about_holders(old, effect);
         }
         for number in 1..=SUFFIX_MAX {
             let name =

@@ -2,13 +2,12 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
-use hyperion_vault_core::auth::{ClusterSetting, SettingKind};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Attempt, Operation};
-use hyperion_vault_core::project::{Environment, PROJECTS_MAX, Project};
-use hyperion_vault_core::state::table::cluster_settings;
+use hyperion_vault_core::project::{Environment, Project};
 
 use super::Question;
+use crate::projects::unverified;
 
 const NAMED_MAX: usize = 12;
 
@@ -60,14 +59,7 @@ impl Question {
         if matches!(operation, Operation::Read | Operation::List) {
             return Ok(());
         }
-        let mut projects = Vec::new();
-        for row in
-            cluster_settings::page(&**view, &Project::namespace(), SettingKind::Project, None, PROJECTS_MAX)?
-        {
-            if let ClusterSetting::Project(project) = row.setting {
-                projects.push(*project);
-            }
-        }
+        let projects = unverified(view)?;
         let warning = |inheriting| format!("{name} is a layer, so changing it also changes {inheriting}");
         self.warnings.extend(inheriting_environments(&projects, name).map(warning));
         Ok(())

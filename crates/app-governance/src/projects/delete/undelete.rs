@@ -157,10 +157,7 @@ impl Planner<'_, '_> {
                 continue;
             }
             self.add_step("restore", format_args!("the rules of role {}", role.name));
-            if self.holders.of(&role.name).is_some() {
-                let holders = self.holders.describe(&role.name);
-                self.warn(format!("the holders of {} regain access: {holders}", role.name));
-            }
+            self.warn_about_holders(&role.name, "regain access");
             self.set_rules(&role, reach.rules(self.mount(), level).map_err(|error| invalid_rule(&error))?)?;
             refilled.insert(level, role.name);
         }

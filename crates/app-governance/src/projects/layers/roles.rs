@@ -37,10 +37,7 @@ impl Planner<'_, '_> {
             )));
         }
         self.replan_rules(role, rules)?;
-        if self.holders.of(role).is_some() {
-            let holders = self.holders.describe(role);
-            self.warn(format!("the holders of {role} gain read access to {}: {holders}", layer.path));
-        }
+        self.warn_about_holders(role, format_args!("gain read access to {}", layer.path));
         Ok(true)
     }
 
@@ -59,14 +56,13 @@ impl Planner<'_, '_> {
             rule.action == Action::Read && paths.any(|path| layer.patterns().any(|pattern| pattern == path))
         };
         let rules = Vec::from_iter(before.iter().filter(|rule| !is_of_layer(rule)).cloned());
-        let holders = self.holders.of(role).map(|_| self.holders.describe(role));
         if layer.is_covered(mount, &rules, Action::Read) {
             self.warn(format!(
                 "the role {role} can still read {}, by a rule that an admin added",
                 layer.path
             ));
-        } else if let Some(holders) = holders.filter(|_| rules != before) {
-            self.warn(format!("the holders of {role} no longer inherit {}: {holders}", layer.path));
+        } else if rules != before {
+            self.warn_about_holders(role, format_args!("no longer inherit {}", layer.path));
         }
         if rules == before { Ok(()) } else { self.replan_rules(role, rules) }
     }

@@ -8,16 +8,14 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Job, RunsOn, report};
 use hyperion_vault_app::ports::View;
 use hyperion_vault_audit::{Action, AuditContext, AuditLog, Outcome};
-use hyperion_vault_core::auth::{ClusterSetting, SettingKind};
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::project::{EnvironmentName, PROJECTS_MAX, Project};
-use hyperion_vault_core::state::table::cluster_settings;
+use hyperion_vault_core::project::EnvironmentName;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_telemetry::request_id::RequestIds;
 
 use super::plan::Target;
-use crate::projects::Projects;
+use crate::projects::{Projects, unverified};
 
 const NAME: &str = "preview expiry";
 /// The job runs at this interval and not after each write, because a round reads every project and previews last for
@@ -78,12 +76,8 @@ impl PreviewExpiry {
     /// Lists the expired previews from unverified rows. [`Self::expire`] verifies a project's row before it changes
     /// anything.
     fn due(&self, now: Timestamp) -> Result<Vec<Due>, AppError> {
-        let view = self.projects.replica.view();
         let mut due = Vec::new();
-        for row in
-            cluster_settings::page(&*view, &Project::namespace(), SettingKind::Project, None, PROJECTS_MAX)?
-        {
-            let ClusterSetting::Project(project) = row.setting else { continue };
+        for project in unverified(&self.projects.replica.view())? {
             for environment in &project.environments {
                 for preview in environment.previews().iter().filter(|preview| preview.expires_at <= now) {
                     due.extend(self.projects.mount_of(&project.folder)?.map(|mount| Due {
