@@ -51,7 +51,7 @@ async fn answer(
 fn item(item: owners::KeptItem) -> KeptItem {
     KeptItem {
         access: item.access(),
-        wider: item.is_wider(),
+        wider: item.is_wider,
         endable: item.is_endable(),
         id: item.id,
         holder: item.holder,

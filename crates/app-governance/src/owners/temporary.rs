@@ -54,7 +54,8 @@ pub struct ListedGrant {
     pub grant: TemporaryGrant,
     /// The environments of the same project that are now layers of this one.
     pub layers: Vec<String>,
-    entities: Vec<IdentityId>,
+    /// The entity IDs under which the audit log records the holder. A group has none.
+    pub entities: Vec<IdentityId>,
 }
 
 impl ListedGrant {
@@ -89,12 +90,6 @@ impl ListedGrant {
             entities: Vec::new(),
             grant,
         }
-    }
-
-    /// Returns the entity IDs under which the audit log records the holder. A group has none.
-    #[must_use]
-    pub fn entities(&self) -> &[IdentityId] {
-        &self.entities
     }
 }
 

@@ -17,7 +17,8 @@ pub struct KeptItem {
     pub holder: String,
     pub through: String,
     pub(super) access: Vec<String>,
-    is_wider: bool,
+    /// Whether it can be ended, and that can also change access other than what was taken away.
+    pub is_wider: bool,
     /// The holder and the change that ends the item, or `None` if the caller cannot end it.
     pub(super) ending: Option<(Box<Subject>, Ending)>,
 }
@@ -32,12 +33,6 @@ impl KeptItem {
     #[must_use]
     pub fn is_endable(&self) -> bool {
         self.ending.is_some()
-    }
-
-    /// Whether ending the item can also change access other than what was taken away.
-    #[must_use]
-    pub fn is_wider(&self) -> bool {
-        self.is_endable() && self.is_wider
     }
 }
 
@@ -80,7 +75,7 @@ impl Viewer {
             holder: route.holder.label().to_owned(),
             through: format!("{source}{layer}{state}"),
             access,
-            is_wider,
+            is_wider: is_wider && ending.is_some(),
             ending: ending.map(|ending| (Box::new(route.holder.clone()), ending)),
         }
     }

@@ -27,7 +27,7 @@ impl AuditTrails {
         cursor: &Cursor,
     ) -> Result<FoundRecords, AppError> {
         let grant = &listed.grant;
-        let entities = Vec::from_iter(listed.entities().iter().map(ToString::to_string));
+        let entities = Vec::from_iter(listed.entities.iter().map(ToString::to_string));
         let query = Query {
             from: Some(grant.given_at.minus_ms(MARGIN_MS)),
             to: Some(grant.ends_at.plus_ms(MARGIN_MS)),

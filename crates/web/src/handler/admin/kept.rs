@@ -236,7 +236,7 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
 }
 
 fn end_all(items: &[KeptItem]) -> Option<Confirmed> {
-    let confined = items.iter().filter(|item| item.is_endable() && !item.is_wider());
+    let confined = items.iter().filter(|item| item.is_endable() && !item.is_wider);
     let ids = Vec::from_iter(confined.map(|item| item.id.as_str()));
     (ids.len() > 1).then(|| Confirmed {
         label: "End what gives only this access",
@@ -251,7 +251,7 @@ fn end_all(items: &[KeptItem]) -> Option<Confirmed> {
 
 fn row(item: &KeptItem, has_actions: bool) -> Row {
     let note = if item.is_endable() { "" } else { " (an admin must end this at its source)" };
-    let consequence = match item.is_wider() {
+    let consequence = match item.is_wider {
         true => "This may change their other access too.",
         false => "Whatever relies on it stops working at once.",
     };

@@ -120,11 +120,8 @@ pub(super) async fn show(request: &Request<'_>, call: &mut Call) -> HandlerResul
     call.audit.set_action(Action::AuditRead, 200);
     let cursor = Cursor::parse(request.query.text("before"));
     let found = request.ui.audit_trails.search_grant(&listed, PAGE_ROWS, &cursor).await?;
-    let title = if listed.entities().is_empty() {
-        "Everyone's reads in that time"
-    } else {
-        "Their reads in that time"
-    };
+    let title =
+        if listed.entities.is_empty() { "Everyone's reads in that time" } else { "Their reads in that time" };
     activity::add_records(request, &mut page, title, found)?;
     page.respond(call)
 }
