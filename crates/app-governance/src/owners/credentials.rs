@@ -24,7 +24,7 @@ use zeroize::Zeroizing;
 use super::members::level_of;
 use super::{Owners, audited_level, caller_name, parse_level};
 use crate::projects::credentials::revocation;
-use crate::review::{Subject, SubjectKind};
+use crate::review::SubjectKind;
 
 const NAME_CHARS_MAX: usize = 48;
 
@@ -183,11 +183,10 @@ impl Owners {
         Ok((project, role))
     }
 
-    pub(super) fn list_credentials(
-        &self,
-        project: &Project,
-        subjects: &[Subject],
-    ) -> Result<Vec<ListedCredential>, AppError> {
+    /// Lists the project's own tokens and CI logins.
+    pub async fn credentials(&self, permit: &ProjectPermit) -> Result<Vec<ListedCredential>, AppError> {
+        let project = &self.projects.record(&self.replica.view(), permit)?;
+        let subjects = self.review.for_project(permit, project).await?.subjects;
         let view = self.replica.view();
         let mut listed = Vec::new();
         for credential in existing_credentials(&view, project)? {

@@ -25,9 +25,9 @@ use hyperion_vault_core::state::table::timeline;
 
 use super::requests::close_covered;
 use super::temporary::end_grants;
-use super::{ListedCredential, Owners, audited_levels, caller_name, parse_level};
+use super::{Owners, audited_levels, caller_name, parse_level};
 use crate::projects::actor::direct_event;
-use crate::review::{Directory, Grant, Holder, Subject, SubjectKind, environment_of};
+use crate::review::{Grant, Holder, Subject, SubjectKind, environment_of};
 
 /// The name of a person or group.
 pub struct Grantee {
@@ -44,28 +44,9 @@ impl Grantee {
 }
 
 impl Owners {
-    /// Lists the project's own tokens and CI logins.
-    pub async fn credentials(&self, permit: &ProjectPermit) -> Result<Vec<ListedCredential>, AppError> {
-        let project = self.projects.record(&self.replica.view(), permit)?;
-        self.list_credentials(&project, &self.directory(permit, &project).await?.subjects)
-    }
-
     /// Lists the owners, and everyone but admins who has access to an environment, by any role or policy.
     pub async fn holders(&self, permit: &ProjectPermit) -> Result<Vec<Holder>, AppError> {
         self.review.holders_in(permit, self.projects.record(&self.replica.view(), permit)?).await
-    }
-
-    /// Loads the subjects that the project's lists are built from, and adds a notice if there were too many to examine.
-    pub(super) async fn directory(
-        &self,
-        permit: &ProjectPermit,
-        project: &Project,
-    ) -> Result<Directory, AppError> {
-        let directory = self.review.for_project(permit, project).await?;
-        if directory.is_partial {
-            request::notify("the list may be incomplete, because there are too many entities to examine");
-        }
-        Ok(directory)
     }
 
     /// Sets the lasting level of a person or group in each of the named environments, and returns their full name.

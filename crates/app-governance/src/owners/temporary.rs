@@ -137,7 +137,7 @@ impl Owners {
         let Some(holders) = self.review.temporary_holders(project.id).await? else {
             return Ok(BTreeMap::new());
         };
-        let mut directory = self.directory(permit, &project).await?;
+        let mut directory = self.review.for_project(permit, &project).await?;
         directory.subjects.extend(holders);
         let view = self.replica.view();
         let project = self.projects.record(&view, permit)?;

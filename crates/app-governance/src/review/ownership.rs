@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use hyperion_vault_app::access::ownership::is_owner;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::replica::request;
 use hyperion_vault_core::auth::AuthMethod;
 use hyperion_vault_core::identity::Identity;
 use hyperion_vault_core::name::RoleName;
@@ -18,7 +19,7 @@ use super::{AccessReview, Directory, Question, Scope, Subject, SubjectKind};
 
 impl AccessReview {
     /// Loads the login roles, and everyone who has had a temporary grant in the project. The caller must show only what
-    /// belongs to the project.
+    /// belongs to the project. Adds a notice if there were too many to examine.
     pub(crate) async fn for_project(
         &self,
         _: &ProjectPermit,
@@ -29,7 +30,12 @@ impl AccessReview {
             let mut grants = rights.identities().flat_map(Identity::temporary_grants);
             Ok(subject.kind == SubjectKind::LoginRole || grants.any(|grant| grant.project == id))
         };
-        self.blocking(move |review| review.load_for(Scope::Configured, Focus::rights(&is_holder))).await
+        let load = move |review: &AccessReview| review.load_for(Scope::Configured, Focus::rights(&is_holder));
+        let directory = self.blocking(load).await?;
+        if directory.is_partial {
+            request::notify("the list may be incomplete, because there are too many entities to examine");
+        }
+        Ok(directory)
     }
 
     /// Finds the person or group to whom an owner wants to give access.
