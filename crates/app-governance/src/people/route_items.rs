@@ -70,14 +70,7 @@ impl People {
                 Source::Token(token) => Some(token_item(token, &own, revocation_step(&route))),
                 // Disabling the person suspends these routes or cancels the request, and offboarding ends their tokens
                 // and one-time values.
-                Source::Login(_)
-                | Source::Tokens(_)
-                | Source::Assigned(_)
-                | Source::Temporary(_)
-                | Source::Group { .. }
-                | Source::Request(..)
-                | Source::OnCall(..)
-                | Source::OneTime(_) => None,
+                Source::Held(..) | Source::Request(..) | Source::OnCall(..) | Source::OneTime(_) => None,
             };
             items.extend(item.map(|item| (item.place.clone(), item)));
         }

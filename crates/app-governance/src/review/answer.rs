@@ -104,11 +104,7 @@ impl QuestionContext<'_> {
                 format!("owns the project {}{shared}, and can give anyone access to it", project.folder)
             }
             Source::OneTime(_) => format!("may get its value through {}", route.describe()),
-            Source::Login(_)
-            | Source::Tokens(_)
-            | Source::Assigned(_)
-            | Source::Temporary(_)
-            | Source::Group { .. }
+            Source::Held(..)
             | Source::Request(..)
             | Source::OnCall(..)
             | Source::Credential(..)

@@ -15,7 +15,7 @@ pub(crate) use loss::Loss;
 
 use super::focus::{Focus, Kinds};
 use super::routes::{
-    LinkedLogins, Records, Route, RouteAccess, RouteEvaluator, RouteFilter, Source, Sources, routes,
+    LinkedLogins, Origin, Records, Route, RouteAccess, RouteEvaluator, RouteFilter, Source, Sources, routes,
 };
 use super::subject::Rights;
 use super::{AccessReview, Directory, Scope, Subject, SubjectKind, environment_of};
@@ -237,13 +237,14 @@ impl Search<'_> {
                 owned.any(|project| user.has_role_of(project)) || exceeds_loss(true)
             }),
             // A group may also have other roles, own projects, or require a second factor. A token may serve a colleague.
-            Source::Group { .. } | Source::Ownership(..) | Source::OnCall(..) | Source::Token(_) => true,
+            Source::Held(_, Origin::Group(..))
+            | Source::Ownership(..)
+            | Source::OnCall(..)
+            | Source::Token(_) => true,
             // Revoking these tokens costs nothing else, because a new login gives back all rights that the person
             // should have.
-            Source::Tokens(_) => false,
-            Source::Login(_)
-            | Source::Assigned(_)
-            | Source::Temporary(_)
+            Source::Held(_, Origin::Tokens) => false,
+            Source::Held(_, Origin::Login | Origin::Assigned | Origin::Temporary(_))
             | Source::Request(..)
             | Source::OneTime(_) => exceeds_loss(false),
         }

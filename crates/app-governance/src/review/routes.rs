@@ -51,19 +51,8 @@ pub(crate) struct Route<'a> {
 
 /// Where the access of a route comes from.
 pub(crate) enum Source<'a> {
-    /// A role or policy in the holder's user, login role or group mapping.
-    Login(Grant),
-    /// A role or policy that only tokens from earlier logins still have.
-    Tokens(Grant),
-    /// A role or policy in the holder's own entity or, if the holder is a group, in that group.
-    Assigned(Grant),
-    Temporary(&'a TemporaryGrant),
-    Group {
-        membership: Membership<'a>,
-        grant: Grant,
-        /// Set if the group has only a temporary grant.
-        ends_at: Option<Timestamp>,
-    },
+    /// A role or policy that the holder has.
+    Held(Grant, Origin<'a>),
     /// The holder owns the project, directly or through a group. An owner can give themselves access to the project,
     /// and to whatever is shared with it.
     Ownership(&'a Project, Option<Membership<'a>>),
@@ -80,6 +69,20 @@ pub(crate) enum Source<'a> {
     Token(&'a HeldToken),
     /// An unopened share or wrapped response that they created.
     OneTime(&'a OneTime),
+}
+
+/// Where the holder of a role or policy has it from.
+#[derive(Clone, Copy)]
+pub(crate) enum Origin<'a> {
+    /// The holder's user, login role or group mapping.
+    Login,
+    /// Only tokens from earlier logins still have it.
+    Tokens,
+    /// The holder's own entity or, if the holder is a group, that group.
+    Assigned,
+    Temporary(&'a TemporaryGrant),
+    /// A group, with the end of its grant if that is temporary.
+    Group(Membership<'a>, Option<Timestamp>),
 }
 
 /// How the holder belongs to the group `giver`, which has the access. The holder is a member of `direct`, which is
@@ -134,27 +137,14 @@ pub(crate) fn routes<'a>(logins: &[&'a Subject], sources: Sources<'a>) -> Vec<Ro
 impl Route<'_> {
     /// The role or policy that the holder has by this route.
     pub(crate) fn grant(&self) -> Option<Grant> {
-        match &self.source {
-            Source::Login(grant)
-            | Source::Tokens(grant)
-            | Source::Assigned(grant)
-            | Source::Group { grant, .. } => Some(grant.clone()),
-            Source::Temporary(grant) => Some(Grant::Role(grant.role.clone())),
-            Source::Ownership(..)
-            | Source::Request(..)
-            | Source::OnCall(..)
-            | Source::Credential(..)
-            | Source::Token(_)
-            | Source::OtherLogin(_)
-            | Source::OneTime(_) => None,
-        }
+        if let Source::Held(grant, _) = &self.source { Some(grant.clone()) } else { None }
     }
 
     /// Returns when the route expires, if that is certain.
     pub(crate) fn ends_at(&self) -> Option<Timestamp> {
         match &self.source {
-            Source::Temporary(grant) => Some(grant.ends_at),
-            Source::Group { ends_at, .. } => *ends_at,
+            Source::Held(_, Origin::Temporary(grant)) => Some(grant.ends_at),
+            Source::Held(_, Origin::Group(_, ends_at)) => *ends_at,
             Source::Credential(_, credential) => credential.expires_at,
             Source::Token(HeldToken { bearer: Bearer::Named(token), .. }) => token.expires_at,
             Source::OtherLogin(OtherLogin { kind: LoginCredential::SecretId { expires_at, .. }, .. }) => {
@@ -166,9 +156,7 @@ impl Route<'_> {
             // new share.
             Source::OtherLogin(_)
             | Source::Token(_)
-            | Source::Login(_)
-            | Source::Tokens(_)
-            | Source::Assigned(_)
+            | Source::Held(_, Origin::Login | Origin::Tokens | Origin::Assigned)
             | Source::OnCall(..)
             | Source::Ownership(..) => None,
         }
@@ -177,11 +165,7 @@ impl Route<'_> {
     /// Whether the route belongs to a disabled person, and so works only if they are enabled again.
     pub(crate) fn is_suspended(&self) -> bool {
         match &self.source {
-            Source::Login(_)
-            | Source::Tokens(_)
-            | Source::Assigned(_)
-            | Source::Temporary(_)
-            | Source::Group { .. } => self.token.is_some_and(Rights::is_disabled),
+            Source::Held(..) => self.token.is_some_and(Rights::is_disabled),
             Source::Ownership(..) | Source::Request(..) | Source::OnCall(..) => self.holder.is_disabled(),
             Source::OtherLogin(login) => login.subject.as_ref().is_some_and(Subject::is_disabled),
             Source::Token(token) => token.is_suspended,
@@ -199,12 +183,11 @@ impl Route<'_> {
     /// Returns the group membership through which the holder has the route, if there is one.
     pub(crate) fn membership(&self) -> Option<Membership<'_>> {
         match &self.source {
-            Source::Group { membership, .. } | Source::OnCall(.., membership) => Some(*membership),
+            Source::Held(_, Origin::Group(membership, _)) | Source::OnCall(.., membership) => {
+                Some(*membership)
+            }
             Source::Ownership(_, membership) => *membership,
-            Source::Login(_)
-            | Source::Tokens(_)
-            | Source::Assigned(_)
-            | Source::Temporary(_)
+            Source::Held(..)
             | Source::Request(..)
             | Source::Credential(..)
             | Source::Token(_)
@@ -217,22 +200,20 @@ impl Route<'_> {
 /// Returns each role and policy of one token, with where it comes from.
 fn grants<'a>(holder: &'a Subject, rights: &'a Rights, without: &[IdentityId]) -> Vec<Source<'a>> {
     let next_login = holder.rights.first().map(token_grants).unwrap_or_default();
-    let of_token =
-        |grant| if next_login.contains(&grant) { Source::Login(grant) } else { Source::Tokens(grant) };
+    let of_token = |grant| {
+        let origin = if next_login.contains(&grant) { Origin::Login } else { Origin::Tokens };
+        Source::Held(grant, origin)
+    };
     let mut found = Vec::from_iter(token_grants(rights).into_iter().map(of_token));
     let Some(resolved) = rights.entity.as_deref() else { return found };
     let record = own_record(holder, resolved);
-    found.extend(lasting_grants(record).map(Source::Assigned));
-    found.extend(in_force(record, rights).map(Source::Temporary));
+    let temporary = |grant: &TemporaryGrant, origin| Source::Held(Grant::Role(grant.role.clone()), origin);
+    found.extend(lasting_grants(record).map(|grant| Source::Held(grant, Origin::Assigned)));
+    found.extend(in_force(record, rights).map(|grant| temporary(grant, Origin::Temporary(grant))));
     for membership in memberships(record, resolved, without) {
-        let lasting = lasting_grants(membership.giver).map(|grant| (grant, None));
-        let temporary = in_force(membership.giver, rights)
-            .map(|grant| (Grant::Role(grant.role.clone()), Some(grant.ends_at)));
-        found.extend(lasting.chain(temporary).map(|(grant, ends_at)| Source::Group {
-            membership,
-            grant,
-            ends_at,
-        }));
+        let origin = |ends_at| Origin::Group(membership, ends_at);
+        found.extend(lasting_grants(membership.giver).map(|grant| Source::Held(grant, origin(None))));
+        found.extend(in_force(membership.giver, rights).map(|it| temporary(it, origin(Some(it.ends_at)))));
     }
     found
 }

@@ -5,7 +5,7 @@ use hyperion_vault_core::project::Project;
 use sha2::{Digest, Sha256};
 
 use crate::review::kept::KeptRoute;
-use crate::review::routes::{Ending, Route, Source};
+use crate::review::routes::{Ending, Origin, Route, Source};
 use crate::review::{Grant, Subject};
 
 const HIDDEN_RIGHT: &str = "a group, role or policy that only an admin can see";
@@ -87,11 +87,8 @@ impl Viewer {
         let is_own =
             |grant: &Grant| matches!(grant, Grant::Role(name) if project.roles().any(|own| own == name));
         let (is_visible, instead) = match &route.source {
-            Source::Login(grant)
-            | Source::Tokens(grant)
-            | Source::Assigned(grant)
-            | Source::Group { grant, .. } => (is_own(grant), HIDDEN_RIGHT),
-            Source::Temporary(grant) => (grant.project == project.id, HIDDEN_RIGHT),
+            Source::Held(_, Origin::Temporary(grant)) => (grant.project == project.id, HIDDEN_RIGHT),
+            Source::Held(grant, _) => (is_own(grant), HIDDEN_RIGHT),
             Source::Ownership(other, _) | Source::Request(other, ..) | Source::OnCall(other, ..) => {
                 (other.id == project.id, HIDDEN_RIGHT)
             }
@@ -109,11 +106,10 @@ impl Viewer {
             Viewer::Admin => true,
             Viewer::Reviewer => false,
             Viewer::Owner(_) => match route.source {
-                Source::Temporary(_) | Source::Request(..) | Source::Credential(..) => true,
+                Source::Held(_, Origin::Temporary(_)) | Source::Request(..) | Source::Credential(..) => true,
                 // An owner may not remove a role to which an admin has added other access.
-                Source::Login(_) | Source::Assigned(_) | Source::OtherLogin(_) => !is_wider,
-                Source::Tokens(_)
-                | Source::Group { .. }
+                Source::Held(_, Origin::Login | Origin::Assigned) | Source::OtherLogin(_) => !is_wider,
+                Source::Held(_, Origin::Tokens | Origin::Group(..))
                 | Source::Ownership(..)
                 | Source::OnCall(..)
                 | Source::Token(_)

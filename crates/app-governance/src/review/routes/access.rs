@@ -7,12 +7,13 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::Resolved;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::KvVersion;
+use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::Acl;
 use hyperion_vault_core::project::Project;
 use hyperion_vault_core::state::Bearer;
 use hyperion_vault_core::state::table::secrets;
 
-use super::{HeldToken, Route, Source, Sources, routes};
+use super::{HeldToken, Origin, Route, Source, Sources, routes};
 use crate::review::reasons::alone;
 use crate::review::subject::Rights;
 use crate::review::{AccessReview, Grant};
@@ -49,21 +50,11 @@ impl<'a> RouteEvaluator<'a> {
     /// Returns the access that a route gives. It gives none if a row that it depends on was altered.
     pub(in crate::review) fn of(&mut self, route: &Route<'a>) -> Result<Vec<RouteAccess<'a>>, AppError> {
         let gives = match route.source {
-            Source::Login(_)
-            | Source::Tokens(_)
-            | Source::Assigned(_)
-            | Source::Temporary(_)
-            | Source::Group { .. } => self.of_grant(route)?,
+            Source::Held(..) => self.of_grant(route)?,
             Source::Ownership(project, _) => Some(RouteAccess::Project(project)),
-            Source::Request(_, environment, request) => {
-                self.of_token(&Rights::of_grant(&Grant::Role(environment.role(request.level()).clone())))?
-            }
-            Source::OnCall(_, environment, _) => {
-                self.of_token(&Rights::of_grant(&Grant::Role(environment.write_role.clone())))?
-            }
-            Source::Credential(_, created) => {
-                self.of_token(&Rights::of_grant(&Grant::Role(created.credential.role.clone())))?
-            }
+            Source::Request(_, environment, request) => self.of_role(environment.role(request.level()))?,
+            Source::OnCall(_, environment, _) => self.of_role(&environment.write_role)?,
+            Source::Credential(_, created) => self.of_role(&created.credential.role)?,
             Source::Token(token) => self.of_held(token)?,
             Source::OtherLogin(login) => {
                 let mut all = Vec::new();
@@ -88,7 +79,7 @@ impl<'a> RouteEvaluator<'a> {
             Some(_) | None => self.review.acl(token)?,
         };
         self.last_token = Some((token, combined.clone()));
-        let is_default = matches!(&route.source, Source::Login(Grant::Policy(name)) if name.is_default() || name.as_str() == BASE_POLICY);
+        let is_default = matches!(&route.source, Source::Held(Grant::Policy(name), Origin::Login) if name.is_default() || name.as_str() == BASE_POLICY);
         let own = self.review.acl(&alone(&grant, token))?;
         Ok(own.zip(combined).map(|(own, combined)| RouteAccess::Requests { own, combined, is_default }))
     }
@@ -104,6 +95,10 @@ impl<'a> RouteEvaluator<'a> {
             }
         };
         rights.map_or(Ok(None), |rights| self.of_token(&rights))
+    }
+
+    fn of_role(&self, role: &RoleName) -> Result<Option<RouteAccess<'a>>, AppError> {
+        self.of_token(&Rights::of_grant(&Grant::Role(role.clone())))
     }
 
     fn of_token(&self, rights: &Rights) -> Result<Option<RouteAccess<'a>>, AppError> {

@@ -3,7 +3,7 @@
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_core::project_credential::CredentialRow;
 
-use super::{LoginCredential, Membership, OtherLogin, Route, Source};
+use super::{LoginCredential, Membership, Origin, OtherLogin, Route, Source};
 use crate::review::Grant;
 use crate::review::temporary::terms;
 
@@ -13,16 +13,20 @@ impl Route<'_> {
     pub(crate) fn describe(&self) -> String {
         let named = |grant: &Grant| format!("the {} {}", grant.kind().as_str(), grant.name());
         match &self.source {
-            Source::Login(grant) if self.holder.login_kind().is_some() => {
+            Source::Held(grant, Origin::Login) if self.holder.login_kind().is_some() => {
                 format!("{} of the login {}", named(grant), self.holder.name)
             }
-            Source::Login(grant) => format!("{} of their login role or a mapping", named(grant)),
-            Source::Tokens(grant) => format!("tokens from earlier logins, which have {}", named(grant)),
-            Source::Assigned(grant) => format!("a grant of {}", named(grant)),
-            Source::Temporary(grant) => {
+            Source::Held(grant, Origin::Login) => {
+                format!("{} of their login role or a mapping", named(grant))
+            }
+            Source::Held(grant, Origin::Tokens) => {
+                format!("tokens from earlier logins, which have {}", named(grant))
+            }
+            Source::Held(grant, Origin::Assigned) => format!("a grant of {}", named(grant)),
+            Source::Held(_, Origin::Temporary(grant)) => {
                 format!("a temporary grant of the role {} {}", grant.role, terms(grant))
             }
-            Source::Group { membership, .. } | Source::Ownership(_, Some(membership)) => {
+            Source::Held(_, Origin::Group(membership, _)) | Source::Ownership(_, Some(membership)) => {
                 membership.describe()
             }
             Source::Request(project, environment, request) => format!(

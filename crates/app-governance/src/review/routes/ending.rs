@@ -11,7 +11,7 @@ use hyperion_vault_core::state::Bearer;
 use hyperion_vault_core::state::command::RemoveSecretId;
 use hyperion_vault_core::token::TokenFingerprint;
 
-use super::{LoginCredential, Route, Source};
+use super::{LoginCredential, Origin, Route, Source};
 use crate::review::{Grant, Subject, SubjectKind};
 
 pub(crate) enum Ending {
@@ -37,13 +37,15 @@ impl Route<'_> {
     /// a new password or role ID, a change to a shared login role, or a change at the identity provider.
     pub(crate) fn ending(&self) -> Option<Ending> {
         Some(match &self.source {
-            Source::Login(Grant::Policy(name)) if name.is_default() => return None,
-            Source::Login(grant) => self.holder.login_kind().map(|_| Ending::EditLogin(grant.clone()))?,
-            Source::Tokens(grant) => Ending::RevokeTokensWith(grant.clone()),
-            Source::Assigned(grant) => Ending::Unassign(grant.clone()),
-            Source::Temporary(grant) => Ending::EndTemporaryGrant(grant.id),
+            Source::Held(Grant::Policy(name), Origin::Login) if name.is_default() => return None,
+            Source::Held(grant, Origin::Login) => {
+                self.holder.login_kind().map(|_| Ending::EditLogin(grant.clone()))?
+            }
+            Source::Held(grant, Origin::Tokens) => Ending::RevokeTokensWith(grant.clone()),
+            Source::Held(grant, Origin::Assigned) => Ending::Unassign(grant.clone()),
+            Source::Held(_, Origin::Temporary(grant)) => Ending::EndTemporaryGrant(grant.id),
             Source::Request(.., request) => Ending::CancelRequest(request.id),
-            Source::Group { membership, .. }
+            Source::Held(_, Origin::Group(membership, _))
             | Source::Ownership(_, Some(membership))
             | Source::OnCall(.., membership) => {
                 (!membership.direct.is_external).then_some(Ending::LeaveGroup(membership.direct.id))?

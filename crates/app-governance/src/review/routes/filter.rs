@@ -44,11 +44,7 @@ fn credential(route: &Route<'_>) -> Option<Credential> {
         Source::Credential(_, created) => Some(Credential::Token(created.credential.row.full_name())),
         Source::OtherLogin(login) => Some(login.credential.clone()),
         Source::Token(token) => Some(Credential::Token(token.name.clone())),
-        Source::Login(_)
-        | Source::Tokens(_)
-        | Source::Assigned(_)
-        | Source::Temporary(_)
-        | Source::Group { .. }
+        Source::Held(..)
         | Source::Ownership(..)
         | Source::Request(..)
         | Source::OnCall(..)
