@@ -125,14 +125,6 @@ impl Row {
         Row::Credential(credential, history, Vec::new())
     }
 
-    pub(super) fn transfer(from: String, to: String, at: Stamp, kind: TransferKind) -> Row {
-        if kind == TransferKind::Retarget {
-            Row::Transfers(from, to, Vec::new(), Some(vec![at]), None)
-        } else {
-            Row::Transfers(from, to, vec![(at, kind)], None, None)
-        }
-    }
-
     pub(super) fn merge(&mut self, new: Row, now: Timestamp) {
         match (self, new) {
             (Row::Ledger(own), Row::Ledger(new)) => own.merge(new),
