@@ -16,6 +16,7 @@ use hyperion_vault_core::policy::{Principal, SecretPermit};
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::time::Timestamp;
 
+use super::disclosures::with_doubtful;
 use super::evidence::Evidence;
 use super::{Finding, Names, People, certificates, findings};
 use crate::record::Coverage;
@@ -278,7 +279,9 @@ impl People {
         audit: &mut AuditContext,
     ) -> Result<Exposure, AppError> {
         let evidence = &self.evidence(names).await?;
-        let (mut items, findings) = Box::pin(self.disclosed_items(caller, evidence, audit)).await?;
+        let certain = Box::pin(self.items_of(caller, evidence, &evidence.certain, audit)).await?;
+        let doubtful = Box::pin(self.items_of(caller, evidence, &evidence.doubtful, audit)).await?;
+        let (mut items, findings) = with_doubtful(certain, doubtful);
         items.extend(self.valid_certificates(names, evidence, audit).await?);
         items.extend(self.route_items(caller, person, &evidence.usable)?);
         items.extend(self.outside_credentials(&evidence.holdings)?);
