@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct RequestRuleChange {
     pub environment: String,
     /// Turning requests off cancels the pending ones, and keeps the other settings.
@@ -30,7 +29,6 @@ pub struct RequestRuleChange {
 /// Who may ask for an environment, and who decides. A group that was deleted appears as `(deleted group)`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RequestRule {
     pub environment: String,
     pub enabled: bool,
@@ -52,7 +50,6 @@ pub struct RequestRule {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct NewAccessRequest {
     pub environment: String,
     /// `read` or `write`.
@@ -68,7 +65,6 @@ pub struct NewAccessRequest {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct RequestDecision {
     /// Shortens the access. Only for an approval.
     pub duration_secs: Option<u64>,
@@ -81,7 +77,6 @@ pub struct RequestDecision {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct EndAccessRequest {
     /// Defaults to all environments.
     pub environment: Option<String>,
@@ -92,7 +87,6 @@ pub struct EndAccessRequest {
 /// A request for temporary access.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct AccessRequest {
     pub id: String,
     /// `pending`, `granted`, `covered` (they got the access in another way), `denied`, `withdrawn`, `expired` or `cancelled`.
@@ -143,7 +137,6 @@ pub struct AccessRequest {
 /// Who did something with a request, when and why.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RequestStep {
     /// Empty if it followed from another change, such as the deletion of the environment.
     pub by: String,

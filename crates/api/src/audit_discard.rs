@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct AuditDiscardRequest {
     /// Defaults to the node that answers.
     pub node_id: Option<u64>,
@@ -14,17 +13,9 @@ pub struct AuditDiscardRequest {
     pub through: Option<u64>,
 }
 
-impl AuditDiscardRequest {
-    #[must_use]
-    pub fn new(node_id: Option<u64>, through: Option<u64>) -> AuditDiscardRequest {
-        AuditDiscardRequest { node_id, through }
-    }
-}
-
 /// What a node has deleted.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct AuditDiscard {
     pub node_id: u64,
     /// `null` if no segment was selected.
@@ -34,7 +25,6 @@ pub struct AuditDiscard {
 /// Records that left a node's disk before every archive had them.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct DiscardedRecords {
     pub first_seq: u64,
     pub last_seq: u64,

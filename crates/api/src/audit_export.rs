@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 /// `GET /v1/admin/audit/range`: the records of one node that enclose a period.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct AuditRange {
     /// The last record before the period, or the oldest one that the node keeps.
     pub first: u64,
@@ -15,27 +14,12 @@ pub struct AuditRange {
     pub until: String,
 }
 
-impl AuditRange {
-    #[must_use]
-    pub fn new(first: u64, last: u64, until: String) -> AuditRange {
-        AuditRange { first, last, until }
-    }
-}
-
 /// One page of `GET /v1/admin/audit/lines`, oldest first.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct AuditLines {
     /// Lines of the log with their hashes. Those that are malformed or were modified are left out.
     pub lines: Vec<String>,
     /// Pass as `?first=` to continue. `null` on the last page.
     pub next: Option<u64>,
-}
-
-impl AuditLines {
-    #[must_use]
-    pub fn new(lines: Vec<String>, next: Option<u64>) -> AuditLines {
-        AuditLines { lines, next }
-    }
 }

@@ -96,7 +96,6 @@ pub struct Names {
 /// `GET /v1/backup/scheduled`: the backups in the responding node's destinations, of any cluster.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ScheduledBackups {
     /// Up to 10,000, newest first.
     pub backups: Vec<ScheduledBackupInfo>,
@@ -111,7 +110,6 @@ pub struct ScheduledBackups {
 /// A backup in one destination.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ScheduledBackupInfo {
     /// The file name, which `POST /v1/restore` takes as `scheduled`.
     pub name: String,

@@ -77,7 +77,7 @@ use crate::cluster::STALE_HEADER;
 use crate::layers::LAYERS_HEADER;
 use crate::material::MERGE_PATCH_MEDIA_TYPE;
 use crate::projects::PLAN_HEADER;
-use idempotency::{IDEMPOTENCY_KEY, KeySupport, KeyedWrite};
+use idempotency::{IDEMPOTENCY_KEY, KeyedWrite};
 use path::Path;
 use refusal::refusal;
 use request::ApiRequest;
@@ -125,7 +125,6 @@ struct Shared {
     preferred: AtomicUsize,
     /// The highest `X-Vault-Index` seen.
     index: AtomicU64,
-    key_support: KeySupport,
     mounts: locate::KnownMounts,
 }
 
@@ -210,7 +209,6 @@ impl Client {
                 addresses,
                 preferred,
                 index,
-                key_support: KeySupport::default(),
                 mounts: locate::KnownMounts::default(),
             }),
             retry_policy,
@@ -228,18 +226,6 @@ impl Client {
             confirmed_plan: None,
             on_progress: |_| {},
         })
-    }
-
-    /// Logs in on the first request, and again before each token expires.
-    #[must_use]
-    pub fn logging_in(self, login: Login) -> Client {
-        Client { session: Some(Arc::new(Session::new(Box::new(login), None))), ..self }
-    }
-
-    /// Uses the configured token until it is rejected, then logs in automatically.
-    #[must_use]
-    pub fn logging_in_once_refused(self, login: Login) -> Client {
-        self.logging_in_with(Box::new(login))
     }
 
     /// Addresses the KV mount at `path` instead of the built-in one, in calls about secrets. A restore then replaces
@@ -295,7 +281,7 @@ impl Client {
     async fn execute(&self, request: ApiRequest) -> Result<Response, ClientError> {
         let ApiRequest { method, path, is_idempotent, takes_key, takes_consistency, timeout_class, body } =
             request;
-        let keyed = if takes_key { self.keyed_write().await } else { None };
+        let keyed = if takes_key { KeyedWrite::new() } else { None };
         let media_type = if method == Method::PATCH { MERGE_PATCH_MEDIA_TYPE } else { JSON_MEDIA_TYPE };
         let body = || body.as_ref().map(|bytes| (media_type, wiped(bytes)));
         self.send(&RetryableRequest {
@@ -471,7 +457,6 @@ impl Client {
                 AttemptOutcome::Unconfirmed(gateway::describe(&response))
             }
             Ok(response) => {
-                self.shared.key_support.note(&response);
                 self.note_index(&response, freshness);
                 self.note_lookalike(&response);
                 self.report_notices(&response);

@@ -20,7 +20,6 @@ pub struct NodeNotes {
 /// A member that reports that it is unfit to lead or serve.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ImpairedNode {
     /// The member's ID.
     pub id: u64,
@@ -114,7 +113,6 @@ pub struct MemberAnswer {
 /// `GET /v1/admin/cluster/time` and `POST /v1/admin/cluster/time/rewind`: the times before a rewind, and its effect.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct TimeRewind {
     /// The time by which credentials expire, in RFC 3339.
     pub cluster_time: String,

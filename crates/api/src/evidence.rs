@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 /// `GET /v1/admin/access-evidence`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct AccessEvidence {
     /// The requests that had a step in the period, and the temporary grants that ran in it, oldest first.
     pub entries: Vec<EvidenceEntry>,
@@ -16,7 +15,6 @@ pub struct AccessEvidence {
 /// One request, or one environment of a direct grant.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct EvidenceEntry {
     pub request: Option<String>,
     /// The ID of the temporary grant.
@@ -48,7 +46,6 @@ pub struct EvidenceEntry {
 
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct EvidenceStep {
     /// `requested`, `approved`, `granted`, `emergency`, `acknowledged`, `denied`, `withdrawn`, `ended`, `given_temporary`,
     /// `cancelled` or `covered`.
@@ -66,7 +63,6 @@ pub struct EvidenceStep {
 /// How often one login read, wrote or deleted one secret under a grant.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct EvidenceUse {
     /// The full path at the time of the requests.
     pub path: String,

@@ -11,7 +11,6 @@ use crate::text::SecretText;
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum VersionState {
     /// Returned by default on reads.
     Current,
@@ -183,7 +182,6 @@ impl OpenedShare {
 }
 
 /// A secret value of any format.
-#[non_exhaustive]
 pub enum Material {
     Text(SecretText),
     /// Binary data.
@@ -197,7 +195,6 @@ pub enum Material {
 }
 
 /// A secret and its value, as a read returns it.
-#[non_exhaustive]
 pub struct SecretMaterial {
     pub name: String,
     pub kind: Kind,

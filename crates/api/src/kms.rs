@@ -70,7 +70,6 @@ pub struct EndedRewrapPass {
 /// `GET /v1/admin/kms/status`, as seen by the responding node.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct KmsStatus {
     /// The node's `VAULT_KMS_MODE`.
     pub provider: String,
@@ -92,7 +91,6 @@ pub struct KmsStatus {
 /// Whether branch keys wrap the data keys, and what is left of a change.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct BranchKeyStatus {
     /// The node's `VAULT_KMS_BRANCH_KEYS`. The cluster follows once no reachable member has another value.
     pub enabled: bool,
@@ -107,7 +105,6 @@ pub struct BranchKeyStatus {
 /// A branch key and what depends on it.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct BranchKeyUse {
     pub id: String,
     pub master_key_id: String,
@@ -120,7 +117,6 @@ pub struct BranchKeyUse {
 /// How much of the vault can be recovered with an offline recovery key.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RecoveryCoverage {
     /// The node's `VAULT_RECOVERY_RECIPIENTS`.
     pub recipients: Vec<String>,
@@ -137,7 +133,6 @@ pub struct RecoveryCoverage {
 /// `POST` and `GET /v1/admin/kms/verify`: what the members have observed in the latest verification.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct KeyVerification {
     /// `null` if no member has run a verification since it started.
     pub started_at: Option<String>,
@@ -156,7 +151,6 @@ pub struct KeyVerification {
 /// One member's progress. The counts include the integrity key and the branch keys.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct NodeVerification {
     pub node_id: u64,
     pub verified: bool,
@@ -169,7 +163,6 @@ pub struct NodeVerification {
 /// What depends on a master key, or on one of its versions.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct MasterKeyUse {
     pub key_id: String,
     /// `null` stands for the whole key.

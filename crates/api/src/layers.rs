@@ -33,7 +33,6 @@ pub struct LayersRequest {
 /// `GET /v1/admin/projects/{name}`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ProjectDetails {
     #[serde(flatten)]
     pub project: ProjectInfo,
@@ -49,7 +48,7 @@ pub struct ProjectDetails {
     /// The listed environments that are layers or are shared, even if the caller cannot see what inherits them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub inherited: Vec<String>,
-    /// The permanent ID of each listed environment, by name. Empty until all nodes support IDs.
+    /// The permanent ID of each listed environment, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub environment_ids: BTreeMap<String, String>,
     /// Whether clients expand references such as `${NAME}` in the project's environments.
@@ -58,21 +57,6 @@ pub struct ProjectDetails {
     /// Whether `run` masks their values in the program's output.
     #[serde(default)]
     pub mask: bool,
-}
-
-impl From<ProjectInfo> for ProjectDetails {
-    fn from(project: ProjectInfo) -> ProjectDetails {
-        ProjectDetails {
-            project,
-            layers: BTreeMap::new(),
-            shares: BTreeMap::new(),
-            offered: Vec::new(),
-            inherited: Vec::new(),
-            environment_ids: BTreeMap::new(),
-            expand: false,
-            mask: false,
-        }
-    }
 }
 
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -97,12 +81,11 @@ pub struct EnvironmentLayers {
 /// What a project records about the environment of a secret.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct EnvironmentRecord {
     pub project: String,
     /// For a preview, the environment that it belongs to.
     pub environment: String,
-    /// Permanent. `None` until all nodes support IDs.
+    /// Permanent.
     pub id: Option<String>,
     /// In order of increasing precedence.
     #[serde(skip_serializing_if = "Vec::is_empty")]

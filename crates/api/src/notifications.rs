@@ -111,7 +111,6 @@ impl DestinationRequest {
 /// An item of `GET /v1/admin/projects/{name}/destinations`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct OfferedDestination {
     pub name: String,
     pub format: String,
@@ -125,7 +124,6 @@ pub struct OfferedDestination {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct DestinationChoice {
     pub name: String,
     pub is_chosen: bool,

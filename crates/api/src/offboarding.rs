@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 /// The result of `POST /v1/admin/people/offboard`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Offboarding {
     pub name: String,
     pub revoked_tokens: u64,
@@ -28,7 +27,6 @@ pub struct Offboarding {
 
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct KnownSecret {
     pub mount: String,
     pub name: String,
@@ -66,7 +64,6 @@ impl OffboardingResult {
 /// What a person may still know or hold.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ExposureReport {
     /// The worst result of any verdict, and at best `unknown` if there are `gaps`. Release 0.8.0 sends none.
     #[serde(default)]
@@ -86,7 +83,6 @@ pub struct ExposureReport {
 
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ExposedItem {
     /// A full path, `token:NAME`, `token:ACCESSOR` or `secret-id:ACCESSOR`.
     pub id: String,
@@ -108,7 +104,6 @@ pub struct ExposedItem {
 /// `GET /v1/admin/projects/{name}/seen`: what a person has seen of a project and its layers.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct SeenInProject {
     /// The person.
     pub name: String,
@@ -118,7 +113,6 @@ pub struct SeenInProject {
 /// `POST /v1/admin/people/clean-up`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 #[serde(deny_unknown_fields)]
 pub struct CleanUpRequest {
     /// `METHOD/NAME`, or a name that only one person has.
@@ -132,7 +126,6 @@ pub struct CleanUpRequest {
 
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CleanUpReport {
     pub name: String,
     /// Empty in a preview.
@@ -143,7 +136,6 @@ pub struct CleanUpReport {
 
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CleanUpStep {
     /// The item before the step.
     pub item: ExposedItem,
@@ -154,7 +146,6 @@ pub struct CleanUpStep {
 /// What has become of one value that a person saw.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct KeyVerdict {
     /// The ID of the item, which is in `items` only if it still has such a value or is missing.
     pub id: String,
@@ -173,7 +164,6 @@ pub struct KeyVerdict {
 /// Who confirmed a verdict or acknowledged a gap.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct SignOff {
     pub by: String,
     pub at: String,
@@ -182,7 +172,6 @@ pub struct SignOff {
 /// `POST /v1/admin/people/confirm`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 #[serde(deny_unknown_fields)]
 pub struct ConfirmRequest {
     /// `METHOD/NAME`, or a name that only one person has.
@@ -205,7 +194,6 @@ pub struct ConfirmRequest {
 
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ConfirmReport {
     pub name: String,
     /// The verdicts that the request confirms or reopens, as they were before.
@@ -219,7 +207,6 @@ pub struct ConfirmReport {
 /// `GET /v1/admin/access/gaps`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct GapList {
     /// Oldest first.
     pub gaps: Vec<RecordGap>,
@@ -228,7 +215,6 @@ pub struct GapList {
 /// A time from which the access record may lack requests.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RecordGap {
     pub id: String,
     /// `null` if the start is unknown.
@@ -242,7 +228,6 @@ pub struct RecordGap {
 /// `POST /v1/admin/access/gaps`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 #[serde(deny_unknown_fields)]
 pub struct AcknowledgeRequest {
     pub ids: Vec<String>,

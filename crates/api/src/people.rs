@@ -10,7 +10,6 @@ pub const PERSON_HEADER: &str = "x-vault-person";
 /// `POST /v1/admin/people/link`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 #[serde(deny_unknown_fields)]
 pub struct LinkRequest {
     /// `METHOD/NAME` of the login whose entity remains.

@@ -17,7 +17,6 @@ pub struct PreviewRequest {
 /// An item of `GET /v1/admin/projects/{name}/previews`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct PreviewInfo {
     pub environment: String,
     pub name: String,

@@ -22,7 +22,6 @@ pub struct ReplaceKeyRequest {
 /// `GET /v1/admin/kms/keys`, as seen by the responding node.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RowKeys {
     /// Whether the rows of earlier versions have been encrypted. Unencrypted ones are refused from then on.
     pub converted: bool,
@@ -38,7 +37,6 @@ pub struct RowKeys {
 /// The key that wraps new data keys in place of the master key.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct BranchKeyInfo {
     pub id: String,
     /// Whether a retired branch key is still stored, or a version has yet to be converted.
@@ -48,7 +46,6 @@ pub struct BranchKeyInfo {
 /// The key that signs and encrypts access control records and rotation targets.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct IntegrityKeyInfo {
     /// How often the key has been replaced.
     pub generation: u32,
@@ -59,7 +56,6 @@ pub struct IntegrityKeyInfo {
 /// The key that encrypts the records of one secrets engine.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct MountKeyInfo {
     /// When the key was created or replaced, in RFC 3339.
     pub changed_at: String,

@@ -67,7 +67,6 @@ impl From<&Token> for TokenInfo {
 /// A service token, as listed by `GET /v1/tokens?given=true`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct GivenTokenInfo {
     /// A non-secret identifier, accepted by `DELETE /v1/tokens/{name}`.
     pub accessor: String,
@@ -116,7 +115,6 @@ pub struct IssueTokenRequest {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct TokenValueRequest {
     /// A token of any kind, a wrapping token, or the code or link of a share or invitation.
     pub token: SecretText,
@@ -125,7 +123,6 @@ pub struct TokenValueRequest {
 /// A named or service token, as returned by `GET /v1/tokens?kind=` and `GET /v1/tokens/{name}`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct TokenDetails {
     /// The name of a named token, or the accessor of a service token.
     pub name: String,
@@ -146,25 +143,6 @@ pub struct TokenDetails {
     pub allowed_ips: Option<Vec<String>>,
 }
 
-impl From<TokenInfo> for TokenDetails {
-    fn from(token: TokenInfo) -> TokenDetails {
-        let TokenInfo { name, role, created_at, last_used_at, revoked_at, expires_at, allowed_ips } = token;
-        let kind = "named".to_owned();
-        let roles = vec![role];
-        TokenDetails {
-            name,
-            kind,
-            roles,
-            created_at,
-            last_used_at,
-            revoked_at,
-            expires_at,
-            allowed_ips,
-            ..TokenDetails::default()
-        }
-    }
-}
-
 impl From<&OneTimeResponse> for TokenDetails {
     fn from(row: &OneTimeResponse) -> TokenDetails {
         TokenDetails {
@@ -182,7 +160,16 @@ impl From<&OneTimeResponse> for TokenDetails {
 impl From<&Bearer> for TokenDetails {
     fn from(bearer: &Bearer) -> TokenDetails {
         let details = match bearer {
-            Bearer::Named(token) => TokenInfo::from(&**token).into(),
+            Bearer::Named(token) => TokenDetails {
+                name: token.name.to_string(),
+                kind: "named".to_owned(),
+                created_at: rfc3339(token.created_at),
+                last_used_at: token.last_used_at.map(rfc3339),
+                revoked_at: token.revoked_at.map(rfc3339),
+                expires_at: token.expires_at.map(rfc3339),
+                allowed_ips: token.allowed_ips.clone(),
+                ..TokenDetails::default()
+            },
             Bearer::Service(token) => TokenDetails {
                 name: token.grant.accessor.to_string(),
                 kind: "service".to_owned(),

@@ -16,7 +16,6 @@ pub enum UseQuery<'a> {
 /// `GET /v1/admin/access/uses`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct UseReport {
     pub items: Vec<ItemUse>,
     /// Why uses may be missing, such as a node that did not respond.
@@ -27,7 +26,6 @@ pub struct UseReport {
 
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ItemUse {
     /// A full path, `token:NAME`, `token:ACCESSOR`, `secret-id:ACCESSOR` or `person:METHOD/NAME`.
     pub id: String,
@@ -49,7 +47,6 @@ pub struct ItemUse {
 
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ReaderInfo {
     pub name: String,
     /// What to show if `name` has an ID from a provider: it adds the name that colleagues know.

@@ -10,7 +10,6 @@ pub const EVENT_STREAM_MEDIA_TYPE: &str = "text/event-stream";
 /// A change to a secret. Never contains a value.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct WatchEvent {
     /// Pass as `?after=` to any node to receive the changes after this one.
     pub cursor: String,

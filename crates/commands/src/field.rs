@@ -30,7 +30,6 @@ pub(crate) fn all_fields(secret: &SecretMaterial) -> anyhow::Result<Vec<Field>> 
             let entries = read_map(json.expose()).with_context(|| secret.name.clone())?;
             entries.iter().map(|(key, entry)| (key.to_owned(), bytes(entry.text()))).collect()
         }
-        _ => Vec::new(),
     })
 }
 
@@ -53,7 +52,6 @@ pub(crate) fn primary_value(secret: &SecretMaterial) -> Zeroizing<Vec<u8>> {
             bytes(text.expose())
         }
         Material::Bytes(value) => value.clone(),
-        _ => Zeroizing::default(),
     }
 }
 

@@ -19,7 +19,7 @@ use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_platform::SystemClock;
 
-use self::token_argument::{TokenArgument, with_value_hint};
+use self::token_argument::TokenArgument;
 use crate::admin::access::kept::Lost;
 use crate::admin::access::show_holders;
 use crate::confirm::confirm;
@@ -350,7 +350,7 @@ pub fn run_token(args: &TokenArgs) -> anyhow::Result<()> {
 async fn show_token(client: &Client, args: &ShowToken) -> anyhow::Result<()> {
     let token = match TokenArgument::resolve(args.name.as_deref(), client).await? {
         TokenArgument::Name(name) => client.read_token(&name).await.map_err(with_hint)?,
-        TokenArgument::Value(value) => client.read_token_by_value(&value).await.map_err(with_value_hint)?,
+        TokenArgument::Value(value) => client.read_token_by_value(&value).await.map_err(with_upgrade_hint)?,
     };
     output::print(&args.format, &token, |token| tokens_table(std::slice::from_ref(token), SystemClock.now()))
 }
@@ -492,29 +492,25 @@ fn tokens_table(tokens: &[TokenDetails], now: Timestamp) -> String {
 
 #[cfg(test)]
 mod tests {
-    use hyperion_vault_api::tokens::TokenInfo;
-
     use super::*;
 
     const AT: &str = "2026-01-02T03:04:05.678Z";
     const AT_MS: u64 = 1_767_323_045_678;
 
-    fn token(name: &str, role: &str) -> TokenInfo {
-        TokenInfo {
+    fn token(name: &str, role: &str) -> TokenDetails {
+        TokenDetails {
             name: name.to_owned(),
-            role: role.to_owned(),
+            kind: "named".to_owned(),
+            roles: vec![role.to_owned()],
             created_at: AT.to_owned(),
-            last_used_at: None,
-            revoked_at: None,
-            expires_at: None,
-            allowed_ips: None,
+            ..TokenDetails::default()
         }
     }
 
     #[test]
     fn shows_expired_tokens() {
-        let token = TokenInfo { expires_at: Some(AT.to_owned()), ..token("shop-1", "shop") };
-        let render = |ms| tokens_table(&[token.clone().into()], Timestamp::from_unix_ms(ms));
+        let token = TokenDetails { expires_at: Some(AT.to_owned()), ..token("shop-1", "shop") };
+        let render = |ms| tokens_table(std::slice::from_ref(&token), Timestamp::from_unix_ms(ms));
         assert!(render(AT_MS - 1).contains("expires 2026-01-02T03:04:05Z"));
         assert!(render(AT_MS).contains("expired 2026-01-02T03:04:05Z"));
     }
@@ -523,18 +519,16 @@ mod tests {
     fn last_admin_ignores_inactive_tokens() {
         let role = |name: &str, is_admin| RoleInfo { name: name.to_owned(), is_admin, ..RoleInfo::default() };
         let roles = [role("admin", true), role("operators", true), role("shop", false)];
-        let mut tokens = [
+        let mut tokens = vec![
             token("first", "admin"),
             token("shop-1", "shop"),
-            TokenInfo { revoked_at: Some(AT.to_owned()), ..token("revoked", "admin") },
-            TokenInfo { expires_at: Some(AT.to_owned()), ..token("expired", "operators") },
-        ]
-        .map(TokenDetails::from)
-        .to_vec();
+            TokenDetails { revoked_at: Some(AT.to_owned()), ..token("revoked", "admin") },
+            TokenDetails { expires_at: Some(AT.to_owned()), ..token("expired", "operators") },
+        ];
         let now = Timestamp::from_unix_ms(AT_MS);
         assert_eq!(only_admin(&tokens, &roles, now), Some("first"));
         assert_eq!(only_admin(&tokens, &roles, Timestamp::from_unix_ms(AT_MS - 1)), None);
-        tokens.push(token("second", "operators").into());
+        tokens.push(token("second", "operators"));
         assert_eq!(only_admin(&tokens, &roles, now), None);
     }
 }

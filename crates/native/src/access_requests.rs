@@ -100,56 +100,52 @@ async fn decide(owners: &Owners, action: RequestAction, call: &mut Call) -> Hand
 }
 
 fn rule(listed: ListedRule) -> RequestRule {
-    let mut rule = RequestRule::default();
-    rule.environment = listed.environment;
-    rule.enabled = listed.is_on;
-    rule.requesters = listed.requesters;
-    rule.approvers = listed.approvers;
-    rule.on_call = listed.on_call;
-    rule.max_duration_secs = listed.duration_max.get();
-    rule.approvals = listed.approvals;
-    rule.can_request = listed.can_request;
-    rule.is_on_call = listed.is_on_call;
-    rule
+    RequestRule {
+        environment: listed.environment,
+        enabled: listed.is_on,
+        requesters: listed.requesters,
+        approvers: listed.approvers,
+        on_call: listed.on_call,
+        max_duration_secs: listed.duration_max.get(),
+        approvals: listed.approvals,
+        can_request: listed.can_request,
+        is_on_call: listed.is_on_call,
+    }
 }
 
 fn wire(listed: ListedRequest) -> AccessRequest {
-    let mut request = AccessRequest::default();
-    request.id = listed.id;
-    listed.state.as_str().clone_into(&mut request.state);
-    request.requester = listed.requester;
-    request.project = listed.project;
-    request.environment = listed.environment;
-    listed.level.clone_into(&mut request.level);
-    request.layers = listed.layers;
-    request.reason = listed.reason;
-    request.requested_secs = listed.requested.get();
-    request.duration_secs = listed.duration.get();
-    request.requested_at = rfc3339(listed.requested_at);
-    request.expires_at = rfc3339(listed.expires_at);
-    request.approvals = listed.approvals.into_iter().map(step).collect();
-    request.approvals_required = listed.approvals_required;
-    request.closed = listed.closed.map(step);
-    request.emergency = listed.is_emergency;
-    request.acknowledged = listed.acknowledged.map(step);
-    request.grant = listed.grant.map(|id| id.to_string());
-    request.ends_at = listed.ends_at.map(rfc3339);
-    request.active = listed.is_active;
-    request.blocked = listed.blocked;
-    request.ended = listed.ended.map(step);
-    request.obstacle = listed.obstacle;
-    request.own = listed.is_own;
-    request.can_approve = listed.can_approve;
-    request.can_deny = listed.can_deny;
-    request.can_end = listed.can_end;
-    request.can_acknowledge = listed.can_acknowledge;
-    request
+    AccessRequest {
+        id: listed.id,
+        state: listed.state.as_str().to_owned(),
+        requester: listed.requester,
+        project: listed.project,
+        environment: listed.environment,
+        level: listed.level.to_owned(),
+        layers: listed.layers,
+        reason: listed.reason,
+        requested_secs: listed.requested.get(),
+        duration_secs: listed.duration.get(),
+        requested_at: rfc3339(listed.requested_at),
+        expires_at: rfc3339(listed.expires_at),
+        approvals: listed.approvals.into_iter().map(step).collect(),
+        approvals_required: listed.approvals_required,
+        closed: listed.closed.map(step),
+        emergency: listed.is_emergency,
+        acknowledged: listed.acknowledged.map(step),
+        grant: listed.grant.map(|id| id.to_string()),
+        ends_at: listed.ends_at.map(rfc3339),
+        active: listed.is_active,
+        blocked: listed.blocked,
+        ended: listed.ended.map(step),
+        obstacle: listed.obstacle,
+        own: listed.is_own,
+        can_approve: listed.can_approve,
+        can_deny: listed.can_deny,
+        can_end: listed.can_end,
+        can_acknowledge: listed.can_acknowledge,
+    }
 }
 
 fn step(listed: ListedStep) -> RequestStep {
-    let mut step = RequestStep::default();
-    step.by = listed.by;
-    step.at = listed.at.map(rfc3339);
-    step.reason = listed.reason;
-    step
+    RequestStep { by: listed.by, at: listed.at.map(rfc3339), reason: listed.reason }
 }

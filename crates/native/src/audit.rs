@@ -72,7 +72,7 @@ pub(crate) async fn range(trails: &AuditTrails, call: &mut Call) -> HandlerResul
     let request = RangeRequest::new(from, to, call.audit.request_id());
     let Enclosure { first, last, until_ms } = trails.range(permit, node, request).await?;
     let until = rfc3339(Timestamp::from_unix_ms(until_ms));
-    Ok(respond::json(StatusCode::OK, &AuditRange::new(first, last, until)))
+    Ok(respond::json(StatusCode::OK, &AuditRange { first, last, until }))
 }
 
 pub(crate) async fn lines(trails: &AuditTrails, call: &mut Call) -> HandlerResult {
@@ -82,23 +82,22 @@ pub(crate) async fn lines(trails: &AuditTrails, call: &mut Call) -> HandlerResul
     let first = parse_seq("first", first.as_deref())?.unwrap_or(1);
     let last = parse_seq("last", last.as_deref())?.unwrap_or(u64::MAX);
     let page = trails.lines(permit, node, first, last).await?;
-    Ok(respond::json(StatusCode::OK, &AuditLines::new(page.lines, page.next)))
+    Ok(respond::json(StatusCode::OK, &AuditLines { lines: page.lines, next: page.next }))
 }
 
 pub(crate) async fn discard(trails: &AuditTrails, call: &mut Call) -> HandlerResult {
     let (permit, AuditDiscardRequest { node_id, through, .. }) = call.admin_with().await?;
     let (node_id, discarded) = trails.discard(permit, node_id, through, &mut call.audit).await?;
-    let mut answer = AuditDiscard::default();
-    answer.node_id = node_id;
-    answer.discarded = discarded.map(|segments| {
-        let mut records = DiscardedRecords::default();
-        records.first_seq = segments.first_seq;
-        records.last_seq = segments.last_seq;
-        records.since = segments.since.map(rfc3339);
-        records.until = segments.until.map(rfc3339);
-        records.bytes = segments.bytes;
-        records
-    });
+    let answer = AuditDiscard {
+        node_id,
+        discarded: discarded.map(|segments| DiscardedRecords {
+            first_seq: segments.first_seq,
+            last_seq: segments.last_seq,
+            since: segments.since.map(rfc3339),
+            until: segments.until.map(rfc3339),
+            bytes: segments.bytes,
+        }),
+    };
     Ok(respond::json(StatusCode::OK, &answer))
 }
 

@@ -40,9 +40,11 @@ pub(crate) async fn take(backups: &Backups, call: &mut Call) -> HandlerResult {
 pub(crate) async fn list(backups: &Backups, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     let listing = backups.list_stored(permit).await?;
-    let mut listed = ScheduledBackups::default();
-    listed.backups = listing.backups.into_iter().map(backup_info).collect();
-    listed.errors = listing.errors;
+    let mut listed = ScheduledBackups {
+        backups: listing.backups.into_iter().map(backup_info).collect(),
+        errors: listing.errors,
+        ..ScheduledBackups::default()
+    };
     match listing.latest {
         Ok(name) => listed.latest = Some(name.to_string()),
         Err(error) => listed.latest_error = Some(error.to_string()),
@@ -51,17 +53,17 @@ pub(crate) async fn list(backups: &Backups, call: &mut Call) -> HandlerResult {
 }
 
 fn backup_info(stored: StoredBackup) -> ScheduledBackupInfo {
-    let mut info = ScheduledBackupInfo::default();
-    info.name = stored.name.to_string();
-    info.location = stored.location;
-    info.cluster = stored.name.cluster().to_owned();
-    info.lineage = stored.name.lineage().map(str::to_owned);
-    info.reason = stored.name.reason().map(|reason| reason.as_str().to_owned());
-    info.own = stored.is_own;
-    info.time = rfc3339(stored.name.at());
-    info.log_index = stored.name.log_index();
-    info.bytes = stored.bytes;
-    info
+    ScheduledBackupInfo {
+        name: stored.name.to_string(),
+        location: stored.location,
+        cluster: stored.name.cluster().to_owned(),
+        lineage: stored.name.lineage().map(str::to_owned),
+        reason: stored.name.reason().map(|reason| reason.as_str().to_owned()),
+        own: stored.is_own,
+        time: rfc3339(stored.name.at()),
+        log_index: stored.name.log_index(),
+        bytes: stored.bytes,
+    }
 }
 
 pub(crate) async fn restore(backups: &Backups, call: &mut Call) -> HandlerResult {

@@ -102,9 +102,11 @@ pub(crate) async fn rewind_time(time: &ClusterTime, call: &mut Call) -> HandlerR
 }
 
 fn time_info(report: TimeReport) -> TimeRewind {
-    let mut info = TimeRewind::default();
-    info.cluster_time = rfc3339(report.cluster_time);
-    info.present_time = rfc3339(report.present_time);
+    let mut info = TimeRewind {
+        cluster_time: rfc3339(report.cluster_time),
+        present_time: rfc3339(report.present_time),
+        ..TimeRewind::default()
+    };
     if let Some(rewind) = report.rewind {
         info.ahead_ms = report.cluster_time.ms_since(report.present_time);
         info.named_tokens = rewind.named_tokens.iter().map(|name| name.as_str().to_owned()).collect();
@@ -149,10 +151,11 @@ fn info(overview: ClusterOverview, commit: Option<&str>) -> ClusterInfo {
 
 fn impaired_node(member: &MemberStatus) -> Option<ImpairedNode> {
     let impairment = member.severe_impairment()?;
-    let mut node = ImpairedNode::default();
-    node.id = member.node_id;
-    node.code = impairment.code().to_owned();
-    node.message = format!("node {} {}", member.node_id, impairment.description());
+    let node = ImpairedNode {
+        id: member.node_id,
+        code: impairment.code().to_owned(),
+        message: format!("node {} {}", member.node_id, impairment.description()),
+    };
     Some(node)
 }
 

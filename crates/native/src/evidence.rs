@@ -25,49 +25,48 @@ pub(crate) async fn list(
     let found = trails
         .evidence(owners, people, &caller, project.as_deref(), from..to, call.audit.request_id())
         .await?;
-    let mut body = wire::AccessEvidence::default();
-    body.entries = found.entries.into_iter().map(entry).collect();
-    body.gaps = found.gaps;
+    let body =
+        wire::AccessEvidence { entries: found.entries.into_iter().map(entry).collect(), gaps: found.gaps };
     Ok(respond::json(StatusCode::OK, &body))
 }
 
 fn entry(found: EvidenceEntry) -> wire::EvidenceEntry {
-    let mut entry = wire::EvidenceEntry::default();
-    entry.request = found.request;
-    entry.grant = found.grant;
-    entry.project = found.project;
-    entry.environment = found.environment;
-    entry.level = found.level;
-    entry.holder = found.holder;
-    entry.steps = found.steps.into_iter().map(step).collect();
     let undecided = if found.is_complete { "lapsed" } else { "unknown" };
-    found.outcome.unwrap_or(undecided).clone_into(&mut entry.outcome);
-    entry.starts_at = found.starts_at.map(rfc3339);
-    entry.ends_at = found.ends_at.map(rfc3339);
-    entry.reads = found.reads.into_iter().map(used).collect();
-    entry.writes = found.writes.into_iter().map(used).collect();
-    entry.deletions = found.deletions.into_iter().map(used).collect();
-    entry.is_complete = found.is_complete;
-    entry
+    wire::EvidenceEntry {
+        request: found.request,
+        grant: found.grant,
+        project: found.project,
+        environment: found.environment,
+        level: found.level,
+        holder: found.holder,
+        steps: found.steps.into_iter().map(step).collect(),
+        outcome: found.outcome.unwrap_or(undecided).to_owned(),
+        starts_at: found.starts_at.map(rfc3339),
+        ends_at: found.ends_at.map(rfc3339),
+        reads: found.reads.into_iter().map(used).collect(),
+        writes: found.writes.into_iter().map(used).collect(),
+        deletions: found.deletions.into_iter().map(used).collect(),
+        is_complete: found.is_complete,
+    }
 }
 
 fn step(found: EvidenceStep) -> wire::EvidenceStep {
-    let mut step = wire::EvidenceStep::default();
-    step.step = found.step;
-    step.at = rfc3339(found.at);
-    step.by = found.by;
-    step.reason = found.reason;
-    step.duration_secs = found.duration_secs;
-    step.is_confirmed = found.is_confirmed;
-    step
+    wire::EvidenceStep {
+        step: found.step,
+        at: rfc3339(found.at),
+        by: found.by,
+        reason: found.reason,
+        duration_secs: found.duration_secs,
+        is_confirmed: found.is_confirmed,
+    }
 }
 
 fn used(found: EvidenceUse) -> wire::EvidenceUse {
-    let mut used = wire::EvidenceUse::default();
-    used.path = found.path;
-    used.by = found.by;
-    used.count = found.count;
-    used.first_at = rfc3339(found.first_at);
-    used.last_at = rfc3339(found.last_at);
-    used
+    wire::EvidenceUse {
+        path: found.path,
+        by: found.by,
+        count: found.count,
+        first_at: rfc3339(found.first_at),
+        last_at: rfc3339(found.last_at),
+    }
 }

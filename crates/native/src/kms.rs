@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use hyperion_vault_api::kms::{
     BranchKeyStatus, BranchKeyUse, EndedRewrapPass, KeyVerification, KmsStatus, MasterKeyUse,
-    NodeVerification, RewrapAnswer, RewrapPass, RewrapStatus,
+    NodeVerification, RecoveryCoverage, RewrapAnswer, RewrapPass, RewrapStatus,
 };
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app_operations::keys::rewrap::{RewrapPasses, RewrapProgress};
@@ -50,21 +50,26 @@ pub(crate) async fn verification(key_status: &KeyStatus, call: &mut Call) -> Han
 
 fn key_verification(verification: Verification) -> KeyVerification {
     let Verification { started_at, nodes, keys, blockers, notes } = verification;
-    let mut report = KeyVerification::default();
-    (report.started_at, report.blockers, report.notes) = (time(started_at), blockers, notes);
-    report.running = nodes.iter().any(|node| node.is_running);
-    report.verified = nodes.iter().all(|node| node.is_verified);
-    report.nodes = nodes.into_iter().map(node_verification).collect();
-    report.keys = keys.into_iter().map(master_key_use).collect();
-    report
+    KeyVerification {
+        started_at: time(started_at),
+        blockers,
+        notes,
+        running: nodes.iter().any(|node| node.is_running),
+        verified: nodes.iter().all(|node| node.is_verified),
+        nodes: nodes.into_iter().map(node_verification).collect(),
+        keys: keys.into_iter().map(master_key_use).collect(),
+    }
 }
 
 fn node_verification(verdict: NodeVerdict) -> NodeVerification {
-    let mut node = NodeVerification::default();
-    (node.node_id, node.verified, node.problems) = (verdict.node_id, verdict.is_verified, verdict.problems);
-    (node.total_keys, node.tested_keys, node.unreadable_keys) =
-        (verdict.total, verdict.tested, verdict.unreadable);
-    node
+    NodeVerification {
+        node_id: verdict.node_id,
+        verified: verdict.is_verified,
+        problems: verdict.problems,
+        total_keys: verdict.total,
+        tested_keys: verdict.tested,
+        unreadable_keys: verdict.unreadable,
+    }
 }
 
 fn master_key_use(verdict: KeyVerdict) -> MasterKeyUse {
@@ -75,13 +80,16 @@ fn master_key_use(verdict: KeyVerdict) -> MasterKeyUse {
         Retirement::NeededByBackups => "needed_by_backups",
         Retirement::Safe => "safe_to_retire",
     };
-    let mut key = MasterKeyUse::default();
-    (key.key_id, key.version, key.status) = (verdict.key.key_id, verdict.key.version, status.to_owned());
-    (key.stored_keys, key.unreadable_keys) = (verdict.stored, verdict.unreadable);
-    key.backups = verdict.backups.into_iter().collect();
-    key.stored_keys_by_material = verdict.materials;
-    key.current_material_id = verdict.current_material;
-    key
+    MasterKeyUse {
+        key_id: verdict.key.key_id,
+        version: verdict.key.version,
+        status: status.to_owned(),
+        stored_keys: verdict.stored,
+        unreadable_keys: verdict.unreadable,
+        backups: verdict.backups.into_iter().collect(),
+        stored_keys_by_material: verdict.materials,
+        current_material_id: verdict.current_material,
+    }
 }
 
 fn kms_status(report: KeyReport) -> KmsStatus {
@@ -95,34 +103,43 @@ fn kms_status(report: KeyReport) -> KmsStatus {
         branch_keys,
         recovery,
     } = report;
-    let mut status = KmsStatus::default();
-    (status.provider, status.key_id) = (provider.to_owned(), key_id);
-    (status.integrity_key_id, status.versions_by_key) = (integrity_key_id, versions_by_key);
-    status.waiting_for_nodes =
-        waiting_for.into_iter().map(|node| (node.node_id.to_string(), node.reason)).collect();
-    status.not_rewrapped = not_rewrapped;
-    status.branch_keys = branch_key_status(branch_keys);
-    status.recovery.complete = recovery.pending() == 0;
-    status.recovery.recipients = recovery.recipients;
-    status.recovery.total_versions = recovery.total_versions;
-    status.recovery.covered_versions = recovery.covered_versions;
-    status.recovery.outdated_versions = recovery.outdated_versions;
-    status.recovery.integrity_key_covered = recovery.is_integrity_key_covered;
-    status
+    KmsStatus {
+        provider: provider.to_owned(),
+        key_id,
+        integrity_key_id,
+        versions_by_key,
+        waiting_for_nodes: waiting_for
+            .into_iter()
+            .map(|node| (node.node_id.to_string(), node.reason))
+            .collect(),
+        not_rewrapped,
+        branch_keys: branch_key_status(branch_keys),
+        recovery: RecoveryCoverage {
+            complete: recovery.pending() == 0,
+            recipients: recovery.recipients,
+            total_versions: recovery.total_versions,
+            covered_versions: recovery.covered_versions,
+            outdated_versions: recovery.outdated_versions,
+            integrity_key_covered: recovery.is_integrity_key_covered,
+        },
+    }
 }
 
 fn branch_key_status(report: BranchKeyReport) -> BranchKeyStatus {
-    let mut status = BranchKeyStatus::default();
-    status.enabled = report.is_enabled;
-    status.active_key_id = report.active.map(|id| id.to_string());
-    status.versions_to_convert = report.versions_to_convert;
+    let mut status = BranchKeyStatus {
+        enabled: report.is_enabled,
+        active_key_id: report.active.map(|id| id.to_string()),
+        versions_to_convert: report.versions_to_convert,
+        ..BranchKeyStatus::default()
+    };
     for (key, versions) in report.keys {
-        let mut listed = BranchKeyUse::default();
-        listed.id = key.id.to_string();
-        listed.master_key_id = key.kms_key_id;
-        listed.created_at = rfc3339(key.created_at);
-        listed.versions = versions;
-        listed.retired = key.is_retired;
+        let listed = BranchKeyUse {
+            id: key.id.to_string(),
+            master_key_id: key.kms_key_id,
+            created_at: rfc3339(key.created_at),
+            versions,
+            retired: key.is_retired,
+        };
         status.keys.push(listed);
     }
     status

@@ -62,14 +62,13 @@ pub(crate) async fn remove(notifications: &Notifications, call: &mut Call) -> Ha
 pub(crate) async fn offers(notifications: &Notifications, owners: &Owners, call: &mut Call) -> HandlerResult {
     let permit = permit(owners, call)?;
     call.no_query()?;
-    let offers = notifications.offers(&owners.projects, &permit)?.into_iter().map(|offer| {
-        let mut offered = OfferedDestination::default();
-        offered.name = offer.name;
-        offered.format = offer.format.as_str().to_owned();
-        offered.is_chosen = offer.is_chosen;
-        offered.is_required = offer.is_required;
-        offered
-    });
+    let offers =
+        notifications.offers(&owners.projects, &permit)?.into_iter().map(|offer| OfferedDestination {
+            name: offer.name,
+            format: offer.format.as_str().to_owned(),
+            is_chosen: offer.is_chosen,
+            is_required: offer.is_required,
+        });
     Ok(respond::json(StatusCode::OK, &Vec::from_iter(offers)))
 }
 

@@ -35,10 +35,10 @@ async fn apply(projects: &Projects, action: PreviewAction, call: &mut Call) -> H
 }
 
 fn info(preview: ListedPreview) -> PreviewInfo {
-    let mut info = PreviewInfo::default();
-    info.environment = preview.environment;
-    info.name = preview.name;
-    info.path = preview.path;
-    info.expires_at = rfc3339(preview.expires_at);
-    info
+    PreviewInfo {
+        environment: preview.environment,
+        name: preview.name,
+        path: preview.path,
+        expires_at: rfc3339(preview.expires_at),
+    }
 }

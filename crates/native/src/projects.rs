@@ -1,5 +1,7 @@
 //! Handlers for projects and their environments.
 
+use std::collections::BTreeMap;
+
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use hyperion_vault_api::json;
 use hyperion_vault_api::layers::{
@@ -135,14 +137,16 @@ pub(crate) fn describe_environment(
     headers: &mut HeaderMap,
 ) -> Result<(), AppError> {
     let EnvironmentOfSecret { project, environment, id, layers, expand, mask, has_map, has_renames } = found;
-    let mut record = EnvironmentRecord::default();
-    record.project.clone_from(&project);
-    record.environment.clone_from(&environment);
-    record.id = id.map(|id| id.to_string());
-    record.expand = expand;
-    record.mask = mask;
-    record.has_map = has_map;
-    record.has_renames = has_renames;
+    let record = EnvironmentRecord {
+        project: project.clone(),
+        environment: environment.clone(),
+        id: id.map(|id| id.to_string()),
+        expand,
+        mask,
+        has_map,
+        has_renames,
+        ..EnvironmentRecord::default()
+    };
     headers.insert(ENVIRONMENT_HEADER, json_header(serde_json::to_vec(&record))?);
     if !layers.is_empty() {
         let listed =
@@ -187,10 +191,16 @@ fn layer(LayerSummary { path, is_folder, is_lost }: LayerSummary) -> LayerInfo {
 }
 
 fn details(project: ProjectSummary) -> ProjectDetails {
-    let mut details = ProjectDetails::from(info(project.clone()));
-    details.offered = project.offered;
-    details.expand = project.expand;
-    details.mask = project.mask;
+    let mut details = ProjectDetails {
+        project: info(project.clone()),
+        layers: BTreeMap::new(),
+        shares: BTreeMap::new(),
+        offered: project.offered,
+        inherited: Vec::new(),
+        environment_ids: BTreeMap::new(),
+        expand: project.expand,
+        mask: project.mask,
+    };
     for environment in project.environments {
         details.environment_ids.extend(environment.id.map(|id| (environment.name.clone(), id.to_string())));
         details.inherited.extend(environment.is_inherited.then(|| environment.name.clone()));

@@ -1,7 +1,7 @@
 //! Handlers for the integrity key, the keys of engine mounts and the branch key.
 
 use axum::http::StatusCode;
-use hyperion_vault_api::row_keys::{BranchKeyInfo, ReplaceKeyRequest, RowKeys};
+use hyperion_vault_api::row_keys::{BranchKeyInfo, IntegrityKeyInfo, ReplaceKeyRequest, RowKeys};
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_operations::keys::replacement::{KeyReplacement, ReplacementStatus};
@@ -30,15 +30,15 @@ pub(crate) async fn replace(keys: &KeyReplacement, call: &mut Call) -> HandlerRe
 }
 
 fn row_keys(status: ReplacementStatus) -> RowKeys {
-    let mut keys = RowKeys::default();
-    (keys.converted, keys.compacting) = (status.is_converted, status.is_compacting);
-    (keys.integrity_key.generation, keys.integrity_key.replacing) = (status.generation, status.is_replacing);
-    keys.branch_key = status.branch_key.map(|id| {
-        let mut info = BranchKeyInfo::default();
-        info.id = id.to_string();
-        info.replacing = status.is_replacing_branch_key;
-        info
-    });
+    let mut keys = RowKeys {
+        converted: status.is_converted,
+        compacting: status.is_compacting,
+        integrity_key: IntegrityKeyInfo { generation: status.generation, replacing: status.is_replacing },
+        branch_key: status
+            .branch_key
+            .map(|id| BranchKeyInfo { id: id.to_string(), replacing: status.is_replacing_branch_key }),
+        ..RowKeys::default()
+    };
     for mount in status.mounts.into_iter().filter(|mount| mount.is_enabled) {
         let info = keys.mounts.entry(mount.path).or_default();
         (info.changed_at, info.replacing) = (rfc3339(mount.changed_at), mount.is_replacing);

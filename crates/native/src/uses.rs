@@ -28,32 +28,32 @@ pub(crate) async fn list(people: &People, call: &mut Call) -> HandlerResult {
 }
 
 pub(crate) fn report(found: Uses) -> UseReport {
-    let mut report = UseReport::default();
-    report.items = found.items.into_iter().map(item_use).collect();
-    report.gaps = found.gaps;
-    report.acknowledged_gaps = found.acknowledged_gaps;
-    report
+    UseReport {
+        items: found.items.into_iter().map(item_use).collect(),
+        gaps: found.gaps,
+        acknowledged_gaps: found.acknowledged_gaps,
+    }
 }
 
 fn item_use(item: UsedItem) -> ItemUse {
-    let mut wire = ItemUse::default();
-    wire.id = item.place.id();
-    wire.label = item.label;
-    wire.kind = item.kind;
-    wire.state = item.state.as_str().into();
-    wire.created_at = rfc3339(item.created_at);
-    wire.last_used_at = item.last_used_at.map(rfc3339);
-    wire.version = item.version;
-    wire.readers = item.readers.into_iter().map(reader_info).collect();
-    wire
+    ItemUse {
+        id: item.place.id(),
+        label: item.label,
+        kind: item.kind,
+        state: item.state.as_str().into(),
+        created_at: rfc3339(item.created_at),
+        last_used_at: item.last_used_at.map(rfc3339),
+        version: item.version,
+        readers: item.readers.into_iter().map(reader_info).collect(),
+    }
 }
 
 fn reader_info(reader: SecretReader) -> ReaderInfo {
-    let mut wire = ReaderInfo::default();
-    wire.label = Some(reader.label).filter(|label| *label != reader.name);
-    wire.name = reader.name;
-    wire.kind = reader.kind.into();
-    wire.version = reader.version;
-    wire.last_read_at = rfc3339(reader.at);
-    wire
+    ReaderInfo {
+        label: Some(reader.label).filter(|label| *label != reader.name),
+        name: reader.name,
+        kind: reader.kind.into(),
+        version: reader.version,
+        last_read_at: rfc3339(reader.at),
+    }
 }

@@ -13,7 +13,7 @@ const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 const X_VAULT_IDEMPOTENCY: HeaderName = HeaderName::from_static("x-vault-idempotency");
 const KEY_BYTES_MAX: usize = 255;
 
-/// Tells clients that every member honours keys. Older servers ignore them, which makes a retry unsafe.
+/// The CLI of 0.8.0 sends no keys, and so cannot retry a write, until it has seen this header.
 pub(crate) fn advertise(headers: &mut HeaderMap) {
     headers.insert(X_VAULT_IDEMPOTENCY, HeaderValue::from_static("true"));
 }

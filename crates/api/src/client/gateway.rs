@@ -2,9 +2,7 @@
 
 use reqwest::{Response, StatusCode};
 
-use super::{Unreached, X_VAULT_INDEX, header};
-
-const REASON: &str = "the gateway responded with ";
+use super::{X_VAULT_INDEX, header};
 
 /// The request may have been forwarded before the failure. A node's own 502, which reports a failure in a database, has
 /// an index.
@@ -14,9 +12,5 @@ pub(super) fn has_failed(response: &Response) -> bool {
 }
 
 pub(super) fn describe(response: &Response) -> String {
-    format!("{REASON}{}", response.status())
-}
-
-pub(super) fn caused(unreached: &Unreached) -> bool {
-    unreached.why.starts_with(REASON)
+    format!("the gateway responded with {}", response.status())
 }

@@ -60,7 +60,6 @@ pub struct GivenToken {
 
 /// A token's remaining lifetime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[non_exhaustive]
 pub struct TokenLife {
     /// 0 if the token never expires.
     #[serde(rename = "ttl")]

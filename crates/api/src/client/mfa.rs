@@ -40,7 +40,6 @@ struct Constraint {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[non_exhaustive]
 pub struct MfaMethod {
     pub id: String,
     pub name: Option<String>,
@@ -60,7 +59,6 @@ impl MfaChallenge {
 
 /// A new second factor.
 #[derive(Deserialize)]
-#[non_exhaustive]
 pub struct MfaEnrollment {
     /// `otpauth://totp/…`
     pub url: SecretText,

@@ -1,11 +1,9 @@
-//! Client methods for roles with full paths, tokens of both kinds, and groups.
+//! Client methods for roles and tokens.
 
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::retry::TimeoutClass;
 use super::{ApiRequest, Client, ClientError, Path, read_json, read_list, write};
-use crate::access::SubjectList;
 use crate::roles::{Permission, RoleInfo};
 use crate::text::SecretText;
 use crate::tokens::{IssueTokenRequest, IssuedToken, TokenDetails};
@@ -86,14 +84,5 @@ impl Client {
     pub async fn revoke_token_by_value(&self, token: &SecretText) -> Result<TokenDetails, ClientError> {
         let call = ApiRequest::once(Method::POST, Path::new("/v1/admin/tokens/revoke"));
         read_json(self.execute(call.with(write::token_value(token))).await?).await
-    }
-
-    /// `GET /v1/admin/groups`.
-    pub async fn list_groups(&self) -> Result<SubjectList, ClientError> {
-        let call = ApiRequest {
-            timeout_class: TimeoutClass::Change,
-            ..ApiRequest::read(Path::new("/v1/admin/groups"))
-        };
-        read_json(self.execute(call).await?).await
     }
 }

@@ -95,12 +95,6 @@ impl KeyVerifier {
         self.collect(PeerRequest::ReadKeyVerification).await
     }
 
-    /// See [`KeySample::failures`].
-    #[must_use]
-    pub fn known_failures(&self, _: AdminPermit) -> Vec<String> {
-        self.dependencies.sample.failures()
-    }
-
     /// Returns `None` for a request of another kind.
     #[must_use]
     pub fn handle_peer_request(&self, request: &[u8]) -> Option<Vec<u8>> {

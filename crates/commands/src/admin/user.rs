@@ -188,10 +188,11 @@ pub(super) fn run(args: &UserArgs) -> anyhow::Result<()> {
 }
 
 async fn link(admin: &Admin, path: Option<&str>, args: &Link) -> anyhow::Result<()> {
-    let mut request = LinkRequest::default();
-    request.name = path.map_or_else(|| args.name.clone(), |path| format!("{path}/{}", args.name));
-    request.other.clone_from(&args.other);
-    request.different = args.different;
+    let request = LinkRequest {
+        name: path.map_or_else(|| args.name.clone(), |path| format!("{path}/{}", args.name)),
+        other: args.other.clone(),
+        different: args.different,
+    };
     admin.client().clone().on_person(report_person).link_people(&request).await.map_err(with_hint)?;
     let result = if args.different { "different people" } else { "one person" };
     say(&format!("{} and {} are {result}", request.name, request.other))

@@ -43,7 +43,8 @@ pub(super) async fn run(args: &DiscardArgs) -> anyhow::Result<()> {
         &format!("{records} of {node} that the archive lacks will be lost for good."),
         "discard",
     )?;
-    let answer = client.discard_audit(&AuditDiscardRequest::new(args.node_id, args.through)).await;
+    let request = AuditDiscardRequest { node_id: args.node_id, through: args.through };
+    let answer = client.discard_audit(&request).await;
     print(&args.format, &answer.map_err(with_hint)?, describe)
 }
 

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::bail;
 use hyperion_vault_api::history::{Material, SecretMaterial};
 use hyperion_vault_api::secrets::Kind;
 use hyperion_vault_api::text::SecretText;
@@ -34,7 +33,7 @@ enum Shape {
 
 impl Collection {
     /// Appends the values to `values`.
-    pub(crate) fn take_apart(&self, values: &mut Vec<Zeroizing<Vec<u8>>>) -> anyhow::Result<Outline> {
+    pub(crate) fn take_apart(&self, values: &mut Vec<Zeroizing<Vec<u8>>>) -> Outline {
         let mut secrets = Vec::new();
         for secret in &self.secrets {
             let (shape, own) = match &secret.material {
@@ -44,18 +43,17 @@ impl Collection {
                     (Shape::UserPass, vec![username.expose().as_bytes(), password.expose().as_bytes()])
                 }
                 Material::Map(json) => (Shape::Map, vec![json.expose().as_bytes()]),
-                _ => bail!("{} has an unknown format", secret.name),
             };
             values.extend(own.into_iter().map(|bytes| Zeroizing::new(bytes.to_vec())));
             secrets.push((secret.name.clone(), secret.kind, shape));
         }
-        Ok(Outline {
+        Outline {
             folder: self.folder.clone(),
             keep_case: self.keep_case.clone(),
             root: self.root.clone(),
             is_from_engine: self.poll_within.is_some(),
             secrets,
-        })
+        }
     }
 }
 

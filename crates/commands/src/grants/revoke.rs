@@ -3,7 +3,7 @@
 use anyhow::Context;
 use hyperion_vault_api::client::Client;
 
-use super::token_argument::{TokenArgument, with_value_hint};
+use super::token_argument::TokenArgument;
 use super::{ADMIN_RECOVERY_HINT, RevokeToken, is_last_admin};
 use crate::confirm::confirm;
 use crate::failure::{with_hint, with_upgrade_hint};
@@ -19,9 +19,9 @@ pub(super) async fn token(client: &Client, args: &RevokeToken) -> anyhow::Result
             name
         }
         TokenArgument::Value(value) => {
-            let found = client.read_token_by_value(&value).await.map_err(with_value_hint);
+            let found = client.read_token_by_value(&value).await.map_err(with_upgrade_hint);
             confirm_revocation(client, &found.context(NOT_REVOKED)?.name, args.yes).await?;
-            client.revoke_token_by_value(&value).await.map_err(with_value_hint)?.name
+            client.revoke_token_by_value(&value).await.map_err(with_upgrade_hint)?.name
         }
     };
     line(&format!("revoked token {name}"))

@@ -3,15 +3,13 @@
 use std::io::{self, IsTerminal};
 use std::path::Path;
 
-use anyhow::{Context, anyhow, ensure};
-use hyperion_vault_api::client::{Client, ClientError};
-use hyperion_vault_api::error::ErrorCode;
+use anyhow::{Context, ensure};
+use hyperion_vault_api::client::Client;
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::redact::{credentials_in, has_credential};
 use hyperion_vault_core::text_file;
 use zeroize::Zeroizing;
 
-use crate::failure::with_hint;
 use crate::input::{TOKEN_FILE_BYTES_MAX, read_bytes};
 use crate::prompt;
 
@@ -54,13 +52,4 @@ impl TokenArgument {
         }
         TokenArgument::read(argument)
     }
-}
-
-pub(super) fn with_value_hint(error: ClientError) -> anyhow::Error {
-    if error.has_code(ErrorCode::UnsupportedPath) {
-        return anyhow!(
-            "this vault is too old to find a token by its value; pass its name or accessor from `token list`"
-        );
-    }
-    with_hint(error)
 }

@@ -46,7 +46,8 @@ use crate::secret::DialectArg;
 /// In Next.js, Vite, Rails and Symfony, committed files stay where they are, and the others are imported in the
 /// framework's order.
 /// The project file .hyperion-vault.toml then lets `run` and `env` find them.
-/// Nothing is overwritten or deleted, so you can run the command again.
+/// Nothing is overwritten or deleted, so you can run the command again. Only an admin or an owner of the project can
+/// create environments.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault init

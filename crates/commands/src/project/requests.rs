@@ -75,14 +75,15 @@ impl RequestsArgs {
     }
 
     fn settings(&self) -> RequestRuleChange {
-        let mut change = RequestRuleChange::default();
-        change.enabled = (self.on || self.off).then_some(self.on);
-        change.requesters.clone_from(&self.requesters);
-        change.approvers.clone_from(&self.approvers);
-        change.on_call.clone_from(&self.on_call);
-        change.max_duration_secs = self.max_time;
-        change.approvals = self.approvals;
-        change
+        RequestRuleChange {
+            enabled: (self.on || self.off).then_some(self.on),
+            requesters: self.requesters.clone(),
+            approvers: self.approvers.clone(),
+            on_call: self.on_call.clone(),
+            max_duration_secs: self.max_time,
+            approvals: self.approvals,
+            ..RequestRuleChange::default()
+        }
     }
 
     async fn show(&self, client: &Client) -> anyhow::Result<()> {

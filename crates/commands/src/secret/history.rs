@@ -228,7 +228,6 @@ fn state_name(state: VersionState) -> &'static str {
         VersionState::Past => "past",
         VersionState::Deleted => "deleted",
         VersionState::Destroyed => "destroyed",
-        _ => "unknown",
     }
 }
 

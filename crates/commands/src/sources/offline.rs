@@ -24,14 +24,14 @@ struct Index {
 impl Snapshot {
     pub(crate) fn to_parts(&self) -> anyhow::Result<Parts> {
         let mut parts = Parts::new();
-        let mut outline = |collections: &[Collection]| -> anyhow::Result<Vec<Outline>> {
+        let mut outline = |collections: &[Collection]| -> Vec<Outline> {
             collections.iter().map(|collection| collection.take_apart(&mut parts)).collect()
         };
         let index = Index {
             plan: self.plan.clone(),
             mount: self.secrets.mount.clone(),
-            named: outline(&self.secrets.named)?,
-            layers: outline(&self.secrets.collections)?,
+            named: outline(&self.secrets.named),
+            layers: outline(&self.secrets.collections),
         };
         parts.insert(0, secret_json::to_vec(&index)?);
         Ok(parts)

@@ -19,11 +19,12 @@ pub(crate) async fn confirm(people: &People, call: &mut Call) -> HandlerResult {
     let person = people.find(&caller, &name).await?;
     let selection = Selection { items: &items, keys: &keys, is_harmless: harmless, is_undo: undo };
     let done = people.confirm(&caller, &person, (selection, confirm.as_deref()), &mut call.audit).await?;
-    let mut report = ConfirmReport::default();
-    report.name = person.exact_name().into();
-    report.selected = done.selected.iter().map(key_verdict).collect();
-    report.plan = Finding::plan(&done.selected)?;
-    report.exposure = exposure_report(&done.exposure);
+    let report = ConfirmReport {
+        name: person.exact_name().into(),
+        selected: done.selected.iter().map(key_verdict).collect(),
+        plan: Finding::plan(&done.selected)?,
+        exposure: exposure_report(&done.exposure),
+    };
     Ok(respond::json(StatusCode::OK, &report))
 }
 
@@ -40,34 +41,32 @@ pub(crate) async fn acknowledge_gaps(people: &People, call: &mut Call) -> Handle
 }
 
 pub(super) fn key_verdict(finding: &Finding) -> KeyVerdict {
-    let mut wire = KeyVerdict::default();
-    wire.id = finding.place.id();
-    wire.key.clone_from(&finding.key);
-    wire.verdict = finding.verdict.as_str().into();
-    wire.result = finding.result();
-    wire.settled = finding.is_settled();
-    wire.advice = finding.verdict.advice().into();
-    wire.confirmed = finding.confirmed.as_ref().map(sign_off);
-    wire
+    KeyVerdict {
+        id: finding.place.id(),
+        key: finding.key.clone(),
+        verdict: finding.verdict.as_str().into(),
+        result: finding.result(),
+        settled: finding.is_settled(),
+        advice: finding.verdict.advice().into(),
+        confirmed: finding.confirmed.as_ref().map(sign_off),
+    }
 }
 
 fn gap_list(coverage: &Coverage) -> GapList {
     let mut list = GapList::default();
     for gap in &coverage.gaps {
-        let mut wire = RecordGap::default();
-        wire.id = gap.id();
-        wire.from = gap.start().map(rfc3339);
-        wire.until = rfc3339(gap.until);
-        wire.cause = gap.cause.describe();
-        wire.acknowledged = coverage.acknowledgement(gap).map(sign_off);
+        let wire = RecordGap {
+            id: gap.id(),
+            from: gap.start().map(rfc3339),
+            until: rfc3339(gap.until),
+            cause: gap.cause.describe(),
+            acknowledged: coverage.acknowledgement(gap).map(sign_off),
+        };
         list.gaps.push(wire);
     }
     list
 }
 
 fn sign_off(stored: &record::SignOff) -> SignOff {
-    let mut wire = SignOff::default();
-    wire.by.clone_from(&stored.by);
-    wire.at = rfc3339(stored.at);
-    wire
+    SignOff { by: stored.by.clone(), at: rfc3339(stored.at) }
 }

@@ -28,9 +28,10 @@ pub(super) struct Gaps {
 
 impl Gaps {
     pub(super) async fn run(&self, client: &Client) -> anyhow::Result<()> {
-        let mut request = AcknowledgeRequest::default();
-        request.ids = self.acknowledge.iter().chain(&self.undo).cloned().collect();
-        request.undo = !self.undo.is_empty();
+        let request = AcknowledgeRequest {
+            ids: self.acknowledge.iter().chain(&self.undo).cloned().collect(),
+            undo: !self.undo.is_empty(),
+        };
         let list = if request.ids.is_empty() {
             client.list_gaps().await
         } else {

@@ -154,11 +154,12 @@ impl RequestCommand {
 
 impl Ask {
     async fn run(&self, client: &Client) -> anyhow::Result<ExitCode> {
-        let mut body = NewAccessRequest::default();
-        body.environment = self.write.as_ref().or(self.read.as_ref()).cloned().unwrap_or_default();
-        if self.write.is_some() { "write" } else { "read" }.clone_into(&mut body.level);
-        body.duration_secs = self.duration;
-        body.reason.clone_from(&self.reason);
+        let body = NewAccessRequest {
+            environment: self.write.as_ref().or(self.read.as_ref()).cloned().unwrap_or_default(),
+            level: if self.write.is_some() { "write" } else { "read" }.to_owned(),
+            duration_secs: self.duration,
+            reason: self.reason.clone(),
+        };
         let request = client.request_access(&self.name, &body).await.map_err(with_upgrade_hint)?;
         if self.wait {
             return wait::for_decision(client, request, &self.format).await;
@@ -183,17 +184,16 @@ impl List {
 
 impl Decision {
     fn body(&self) -> RequestDecision {
-        let mut body = RequestDecision::default();
-        body.reason = self.reason.clone().unwrap_or_default();
-        body
+        RequestDecision { reason: self.reason.clone().unwrap_or_default(), ..RequestDecision::default() }
     }
 }
 
 impl End {
     async fn run(&self, client: &Client) -> anyhow::Result<()> {
-        let mut body = EndAccessRequest::default();
-        body.environment.clone_from(&self.environment);
-        body.reason = self.reason.clone().unwrap_or_default();
+        let body = EndAccessRequest {
+            environment: self.environment.clone(),
+            reason: self.reason.clone().unwrap_or_default(),
+        };
         let ended = client.end_own_access(&self.name, &body).await.map_err(with_upgrade_hint)?;
         output::print(&self.format, &ended, |ended| match ended.is_empty() {
             true => "you have no temporary grant of your own there, so nothing was ended".to_owned(),

@@ -58,12 +58,14 @@ struct Selection {
 
 impl Confirm {
     pub(super) async fn run(&self, client: &Client, full_name: String) -> anyhow::Result<()> {
-        let mut request = ConfirmRequest::default();
-        request.name = full_name;
-        request.items.clone_from(&self.selection.items);
-        request.keys.clone_from(&self.selection.key);
-        request.harmless = self.selection.harmless;
-        request.undo = self.undo;
+        let mut request = ConfirmRequest {
+            name: full_name,
+            items: self.selection.items.clone(),
+            keys: self.selection.key.clone(),
+            harmless: self.selection.harmless,
+            undo: self.undo,
+            ..ConfirmRequest::default()
+        };
         let mut report = client.confirm_verdicts(&request).await.map_err(with_upgrade_hint)?;
         if !self.dry_run && report.plan.is_some() {
             if !self.undo && !self.confirmation.yes {

@@ -89,8 +89,8 @@ impl Offboard {
 
 impl CleanUp {
     pub(super) async fn run(&self, client: &Client, full_name: String) -> anyhow::Result<()> {
-        let mut request = CleanUpRequest::default();
-        (request.name, request.keep) = (full_name, self.keep.clone());
+        let mut request =
+            CleanUpRequest { name: full_name, keep: self.keep.clone(), ..CleanUpRequest::default() };
         let mut report = client.clean_up_after(&request).await.map_err(with_hint)?;
         if !self.dry_run && report.exposure.plan.is_some() {
             if !self.confirmation.yes {

@@ -227,7 +227,7 @@ pub(crate) fn check_limits(name: &str, material: &Material) -> anyhow::Result<()
         Material::Text(text) => text.expose().len(),
         Material::Map(json) => json.expose().trim_ascii().len(),
         Material::Bytes(bytes) => bytes.len(),
-        _ => 0,
+        Material::UserPass { .. } => 0,
     };
     ensure!(bytes <= VALUE_BYTES_MAX, "{name} would have {bytes} bytes, but the limit is {VALUE_BYTES_MAX}");
     match material {

@@ -85,9 +85,10 @@ async fn retries_gateway_errors_only_where_safe() {
         "version 2",
     );
     assert_eq!(gateway.remaining(), 0);
-    // The client has not yet learned that the cluster takes idempotency keys.
-    gateway.fail_twice("HTTP");
+    // The write is the command's first request.
+    gateway.fail_twice("DELETE");
     expect_code(&through("secret delete a --yes"), 0, "deleted a");
+    assert_eq!(gateway.remaining(), 0);
 
     gateway.fail_twice("/login");
     std::fs::write(vault.home().join("jwt"), "a.b.c").unwrap();
