@@ -1,5 +1,7 @@
 //! The parts of a record from which the evidence of access requests and temporary grants is derived.
 
+use std::collections::BTreeSet;
+
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_core::access_event::AccessEvent;
 use hyperion_vault_core::full_path::FullPath;
@@ -8,6 +10,7 @@ use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use hyperion_vault_core::policy::GrantInForce;
 use hyperion_vault_core::project::ProjectId;
 use hyperion_vault_core::state::rights::Kind;
+use hyperion_vault_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::{AccessEffect, Action, Event, Outcome, Record, RightsItem};
@@ -60,6 +63,15 @@ pub struct GrantUse {
     pub secrets: Vec<usize>,
 }
 
+/// The time that spans the temporary grants which a change removes from the state, to make room or with their holder.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DroppedGrants {
+    #[serde(with = "crate::rfc3339")]
+    pub from: Timestamp,
+    #[serde(with = "crate::rfc3339")]
+    pub until: Timestamp,
+}
+
 /// What a request does with a secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum UseKind {
@@ -70,11 +82,13 @@ pub enum UseKind {
 }
 
 impl UseKind {
-    /// Returns what `action` does with the secret at this position of its record.
-    fn all_of(action: Action, position: usize) -> &'static [UseKind] {
+    /// Returns whether `action` reads the secret at this position of its record, or else how it changes it.
+    fn of(action: Action, position: usize, is_change: bool) -> Option<UseKind> {
         match (action, position) {
-            (Action::SecretRead | Action::SecretBatchRead, _) | (Action::SecretCopy, 0) => &[UseKind::Read],
-            (Action::SecretMove, 0) => &[UseKind::Read, UseKind::Deletion],
+            (Action::SecretRead | Action::SecretBatchRead, _) | (Action::SecretCopy, 0) => {
+                (!is_change).then_some(UseKind::Read)
+            }
+            (Action::SecretMove, 0) => Some(if is_change { UseKind::Deletion } else { UseKind::Read }),
             (
                 Action::SecretCopy
                 | Action::SecretMove
@@ -89,15 +103,15 @@ impl UseKind {
                 | Action::SecretUndeleteVersions
                 | Action::SecretSetMetadata,
                 _,
-            ) => &[UseKind::Write],
+            ) => is_change.then_some(UseKind::Write),
             (
                 Action::SecretDelete
                 | Action::SecretDeleteVersions
                 | Action::SecretDestroyVersions
                 | Action::SecretPurge,
                 _,
-            ) => &[UseKind::Deletion],
-            _ => &[],
+            ) => is_change.then_some(UseKind::Deletion),
+            _ => None,
         }
     }
 }
@@ -141,14 +155,12 @@ impl GrantUse {
     pub const FURTHER: &str = "more";
 
     /// A change names its grants whatever its outcome, so that a correction is found with the record that it corrects.
-    pub(super) fn all_of(event: &Event) -> Vec<GrantUse> {
-        if event.grants.is_empty() {
+    pub(super) fn all_of(event: &Event, is_change: bool) -> Vec<GrantUse> {
+        let is_undisclosed = event.outcome != Outcome::Ok || event.effect == Some(AccessEffect::Undisclosed);
+        if event.grants.is_empty() || (!is_change && is_undisclosed) {
             return Vec::new();
         }
         let is_read = matches!(event.action, Action::SecretRead | Action::SecretBatchRead);
-        if is_read && (event.outcome != Outcome::Ok || event.effect == Some(AccessEffect::Undisclosed)) {
-            return Vec::new();
-        }
         let listed = event.secrets.iter().enumerate().filter(|(_, it)| !is_read || it.version.is_some());
         let only = event
             .name
@@ -156,9 +168,8 @@ impl GrantUse {
             .filter(|_| event.secrets.is_empty() && event.action != Action::SecretBatchRead);
         let use_of = |grant: &GrantInForce| {
             let covers = |position: usize, name: &str| {
-                UseKind::all_of(event.action, position).first().is_some_and(|kind| {
-                    grant.covers(&full_path(event.mount.as_deref(), name), *kind != UseKind::Read)
-                })
+                UseKind::of(event.action, position, is_change).is_some()
+                    && grant.covers(&full_path(event.mount.as_deref(), name), is_change)
             };
             let secrets =
                 Vec::from_iter(listed.clone().filter(|(at, it)| covers(*at, &it.name)).map(|(at, _)| at));
@@ -180,14 +191,37 @@ impl GrantUse {
 }
 
 impl Record {
-    /// Returns what was done under one of the record's `grants`, each with the full path of the secret.
-    pub fn uses_under<'a>(&'a self, used: &'a GrantUse) -> impl Iterator<Item = (UseKind, String)> + 'a {
-        let listed = used.secrets.iter().filter_map(|at| Some((*at, &self.secrets.get(*at)?.name)));
-        let only = self.name.iter().filter(|_| used.secrets.is_empty()).map(|name| (0, name));
-        listed.chain(only).flat_map(move |(at, name)| {
-            let kinds = UseKind::all_of(self.action, at).iter();
-            kinds.map(move |kind| (*kind, full_path(self.mount.as_deref(), name)))
+    /// Returns its `grants` and `changed_under`, each with what was done and the full path of the secret.
+    pub fn grant_uses(&self) -> impl Iterator<Item = (&GrantUse, BTreeSet<(UseKind, String)>)> {
+        let reads = self.grants.iter().map(|used| (used, false));
+        reads.chain(self.changed_under.iter().map(|used| (used, true))).map(|(used, is_change)| {
+            let listed = used.secrets.iter().filter_map(|at| Some((*at, &self.secrets.get(*at)?.name)));
+            let only = self.name.iter().filter(|_| used.secrets.is_empty()).map(|name| (0, name));
+            let done = listed.chain(only).filter_map(|(at, name)| {
+                Some((UseKind::of(self.action, at, is_change)?, full_path(self.mount.as_deref(), name)))
+            });
+            (used, done.collect())
         })
+    }
+
+    /// Whether it may be a change under a grant, but is from 0.8.0, which did not record that.
+    #[must_use]
+    pub fn may_hide_change(&self) -> bool {
+        !self.tracks_grants && self.entity.is_some() && changes_secrets(self.action)
+    }
+
+    /// Whether it may have removed stored grants without `dropped_grants`, as a restore or a record of 0.8.0 does.
+    #[must_use]
+    pub fn may_hide_dropped_grants(&self) -> bool {
+        let gives = self.access.as_ref().is_some_and(|access| !access.gave.is_empty());
+        self.action == Action::BackupRestore
+            || (!self.tracks_grants && (gives || removes_holders(self.action)))
+    }
+
+    /// Sets `tracks_grants` where it matters.
+    pub(super) fn marked(self) -> Record {
+        let tracks_grants = self.may_hide_change() || self.may_hide_dropped_grants();
+        Record { tracks_grants: tracks_grants && self.action != Action::BackupRestore, ..self }
     }
 
     /// Whether it is a step of a request, or gives or ends a temporary grant.
@@ -200,10 +234,28 @@ impl Record {
             || changes.any(|change| change.added.iter().chain(&change.removed).any(is_grant))
     }
 
-    /// Whether it changes temporary access, or uses it.
+    /// Whether it changes temporary access or uses it, or may do so.
     pub(super) fn is_evidence(&self) -> bool {
-        self.changes_temporary_access() || !self.grants.is_empty()
+        self.changes_temporary_access()
+            || self.grant_uses().next().is_some()
+            || self.dropped_grants.is_some()
+            || self.may_hide_change()
+            || self.may_hide_dropped_grants()
     }
+}
+
+/// Whether a record of this action can be evidence without any field about grants.
+pub(super) fn may_hide_evidence(action: Action) -> bool {
+    changes_secrets(action) || removes_holders(action)
+}
+
+fn changes_secrets(action: Action) -> bool {
+    // The second secret of a copy is its destination.
+    UseKind::of(action, 1, true).is_some()
+}
+
+fn removes_holders(action: Action) -> bool {
+    matches!(action, Action::IdentityDelete | Action::IdentityMerge | Action::BackupRestore)
 }
 
 fn full_path(mount: Option<&str>, name: &str) -> String {

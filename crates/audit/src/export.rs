@@ -8,11 +8,12 @@ use hyperion_vault_core::time::Timestamp;
 use memchr::memmem::Finder;
 use serde::{Deserialize, Serialize};
 
+use crate::access::may_hide_evidence;
 use crate::chain::{LINE_BYTES_MAX, check};
 use crate::lines::{ForwardLines, Line};
 use crate::seek::end_of_records_before;
 use crate::segment::{Files, open};
-use crate::{AuditLog, Query, Record};
+use crate::{Action, AuditLog, Query, Record};
 
 /// Any line fits, and a page stays below the size limit for peer messages even if JSON escapes every byte.
 const PAGE_BYTES_MAX: usize = LINE_BYTES_MAX;
@@ -20,8 +21,10 @@ const PAGE_STRETCHES_MAX: usize = 64;
 /// Bounds the time for a page that leaves out most lines.
 const SCAN_BYTES_MAX: usize = 64 << 20;
 const READ_BUFFER_BYTES: usize = 128 << 10;
-/// Every line for which [`Record::is_evidence`] holds has one of these, so the others need no parsing.
-const EVIDENCE_FIELDS: [&str; 3] = [r#""access":{"#, r#""grants":["#, r#""until":""#];
+/// Every line for which [`Record::is_evidence`] holds has one of these, or an action for which [`may_hide_evidence`]
+/// holds. The others need no parsing.
+const EVIDENCE_FIELDS: [&str; 4] = [r#""access":{"#, r#""grants":["#, r#""changed_under":["#, r#""until":""#];
+const ACTION_FIELD: &str = r#""action":""#;
 
 /// Which lines of a log to return.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,9 +113,15 @@ fn read_lines(active: &Path, mut next: u64, last: u64, selection: LineSelection)
     let mut bytes = 0;
     let mut scanned_bytes = 0;
     let fields = EVIDENCE_FIELDS.map(Finder::new);
+    let action_field = Finder::new(ACTION_FIELD);
+    let action_of = |line: &[u8]| {
+        let rest = line.get(action_field.find(line)? + ACTION_FIELD.len()..)?;
+        std::str::from_utf8(rest.split(|byte| *byte == b'"').next()?).ok()?.parse::<Action>().ok()
+    };
     // The receiver must learn of a line that cannot be parsed.
     let is_evidence = |line: &[u8]| {
-        fields.iter().any(|field| field.find(line).is_some())
+        (fields.iter().any(|field| field.find(line).is_some())
+            || action_of(line).is_some_and(may_hide_evidence))
             && serde_json::from_slice::<Record>(line).map_or(true, |record| record.is_evidence())
     };
     for file in segments.iter().skip(skipped).map(|segment| open(&segment.path)).chain([Ok(newest)]) {

@@ -29,6 +29,7 @@ const REQUEST_WAIT_MS_MAX: u64 = 86_400_000;
 const UNTRACED_GRANTS: &str =
     "the logs lack temporary grants, such as those of 0.7.0; `project show` has the latest";
 const UNKNOWN_GRANTS: &str = "secrets were used under grants that are neither in the logs nor stored";
+const DROPPED_GRANTS: &str = "a grant that began before the period may be neither logged nor stored";
 const FURTHER_GRANTS: &str = "a batch was read under more grants than its record can list";
 
 pub struct Evidence {
@@ -107,6 +108,8 @@ impl AuditTrails {
         entries.sort_by_key(EvidenceEntry::began_at);
 
         let mut causes = Vec::from_iter(gaps.during.iter().map(ToString::to_string));
+        let hiding = gaps.hiding_grants().filter(|gap| !gaps.during.contains(gap));
+        causes.extend(hiding.map(|gap| format!("{DROPPED_GRANTS}: {gap}")));
         for (applies, cause) in [
             (has_untraced_grants, UNTRACED_GRANTS),
             (has_unknown_grants, UNKNOWN_GRANTS),

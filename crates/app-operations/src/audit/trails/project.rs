@@ -90,6 +90,7 @@ fn remove_outside_names(record: &mut Record, folder: &str) -> bool {
     };
     // The changed rights can name logins and roles outside the project.
     record.rights.clear();
+    record.dropped_grants = None;
     record.secrets.retain(|secret| is_inside(&secret.name));
     if has_paths && record.name.take_if(|name| !is_inside(name)).is_some() {
         record.version = None;

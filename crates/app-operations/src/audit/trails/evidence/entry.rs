@@ -41,7 +41,7 @@ pub struct EvidenceEntry {
     pub(super) has_first_step: bool,
     /// Whether the state has its grant, with the true end.
     pub(super) is_grant_stored: bool,
-    /// Whether it is a grant of write from 0.8.0, whose records of changes name no grants.
+    /// Whether it is a grant of write, during which a node of 0.8.0 recorded a change. Such a record names no grants.
     pub(super) lacks_changes: bool,
 }
 
@@ -120,8 +120,7 @@ impl EvidenceEntry {
             )
         }));
         if self.lacks_changes {
-            doubts
-                .push(format!("{subject} may be from 0.8.0, which did not record the changes under a grant"));
+            doubts.push(format!("during {subject}, a node of 0.8.0 recorded changes without their grants"));
         }
         doubts
     }

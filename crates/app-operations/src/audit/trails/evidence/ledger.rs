@@ -199,13 +199,11 @@ impl Ledger {
             match name_among(&CLOSING_STEPS, &step.step) {
                 // A request is closed once, so any other attempt to close it was not applied.
                 Some(_) if closing.as_ref().is_some_and(|it: &Closing<'_>| it.step.is_confirmed) => {}
-                Some(outcome) => {
-                    closing = Some(Closing { outcome, step: taken, grant, is_marked: step.is_confirmed })
-                }
+                Some(outcome) => closing = Some(Closing { outcome, step: taken, grant }),
                 None => entry.steps.push(taken),
             }
         }
-        let Some(Closing { outcome, mut step, grant, is_marked }) = closing else { return };
+        let Some(Closing { outcome, mut step, grant }) = closing else { return };
         entry.outcome = Some(outcome);
         let mut end = None;
         if let Some(grant) = grant {
@@ -214,7 +212,6 @@ impl Ledger {
             end = self.add_end(entry, grant, stored);
             // Only a stored grant can be ended.
             step.is_confirmed |= end.is_some();
-            entry.lacks_changes = entry.level == "write" && step.is_confirmed && !is_marked;
         }
         let position =
             entry.steps.iter().take_while(|it| it.step != AccessEventKind::Acknowledged.as_str()).count();
@@ -252,8 +249,6 @@ struct Closing<'a> {
     outcome: &'static str,
     step: EvidenceStep,
     grant: Option<&'a GivenGrant>,
-    /// Whether a record confirms it. Those of 0.8.0 have none.
-    is_marked: bool,
 }
 
 fn name_among(kinds: &[AccessEventKind], step: &str) -> Option<&'static str> {

@@ -8,7 +8,7 @@ use futures::future::join_all;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::owners::Owners;
 use hyperion_vault_app_governance::people::People;
-use hyperion_vault_audit::{LineSelection, LogGap, LogReader, Logs, OldestRecord, Record};
+use hyperion_vault_audit::{LineSelection, LogGap, LogReader, Logs, OldestRecord, Outcome, Record};
 use hyperion_vault_core::state::table::audit_heads;
 use hyperion_vault_core::time::Timestamp;
 use parking_lot::Mutex;
@@ -32,6 +32,15 @@ pub(super) struct Gaps {
     pub(super) before: BTreeSet<LogGap>,
     pub(super) during: BTreeSet<LogGap>,
     pub(super) after: BTreeSet<LogGap>,
+    /// The earliest beginning of a grant that may have run in the period, and is no longer stored.
+    dropped_since: Option<Timestamp>,
+}
+
+impl Gaps {
+    /// Returns the gaps before the period that may hide a whole grant of it.
+    pub(super) fn hiding_grants(&self) -> impl Iterator<Item = &LogGap> {
+        self.before.iter().filter(|gap| self.dropped_since.is_some_and(|since| gap.reaches(since)))
+    }
 }
 
 struct Reading<'a> {
@@ -39,6 +48,9 @@ struct Reading<'a> {
     logs: Logs,
     deadline: Instant,
     found: Mutex<(Records, Uses)>,
+    period_start: Timestamp,
+    /// See [`Gaps::dropped_since`].
+    dropped_since: Mutex<Option<Timestamp>>,
 }
 
 impl AuditTrails {
@@ -64,13 +76,20 @@ impl AuditTrails {
             logs: self.logs(owners, people).await?,
             deadline: Instant::now() + READ_TIME_MAX,
             found: Mutex::new((Records::new(), Uses::new(period.clone()))),
+            period_start: period.start,
+            dropped_since: Mutex::new(None),
         };
         // The period comes first, so that the limits affect it last.
         let during = reading.read(period, own).await;
+        let reaches_present = after.end >= owners.replica.now(&owners.replica.view())?;
         let after = reading.read(&after, later).await;
         let before = reading.read(&before, earlier).await;
         let (records, uses) = reading.found.into_inner();
-        Ok((records, uses, Gaps { before, during, after }))
+        // Any record that was not read may have dropped a grant.
+        let has_read_all = reaches_present && after.is_empty();
+        let dropped_since =
+            if has_read_all { reading.dropped_since.into_inner() } else { Some(Timestamp::EPOCH) };
+        Ok((records, uses, Gaps { before, during, after, dropped_since }))
     }
 
     /// Returns a reader for each node that answers.
@@ -138,6 +157,13 @@ impl Reading<'_> {
     }
 
     fn add(&self, record: Record) {
+        if record.time >= self.period_start && record.outcome == Outcome::Ok {
+            let known = record.dropped_grants.filter(|dropped| dropped.until > self.period_start);
+            let unknown = record.may_hide_dropped_grants().then_some(Timestamp::EPOCH);
+            let mut since = self.dropped_since.lock();
+            let all = [*since, known.map(|dropped| dropped.from), unknown].into_iter().flatten();
+            *since = all.filter(|from| *from < self.period_start).min();
+        }
         let (records, uses) = &mut *self.found.lock();
         uses.add(&record);
         if record.changes_temporary_access() {

@@ -8,6 +8,8 @@ use hyperion_vault_core::time::Timestamp;
 
 use super::entry::{EvidenceEntry, actor_of};
 
+const MINUTE_MS: u64 = 60_000;
+
 /// How often one login read, wrote or deleted one secret.
 #[derive(Clone)]
 pub struct EvidenceUse {
@@ -42,6 +44,8 @@ pub(super) struct Uses {
     by_grant: BTreeMap<String, GrantUses>,
     items: usize,
     has_unlisted_grants: bool,
+    /// The minutes of the period that have a record for which [`Record::may_hide_change`] holds.
+    untracked_minutes: BTreeSet<u64>,
 }
 
 impl EvidenceUse {
@@ -64,7 +68,13 @@ impl EvidenceUse {
 
 impl Uses {
     pub(super) fn new(period: Range<Timestamp>) -> Uses {
-        Uses { period, by_grant: BTreeMap::new(), items: 0, has_unlisted_grants: false }
+        Uses {
+            period,
+            by_grant: BTreeMap::new(),
+            items: 0,
+            has_unlisted_grants: false,
+            untracked_minutes: BTreeSet::new(),
+        }
     }
 
     pub(super) fn items(&self) -> usize {
@@ -74,13 +84,16 @@ impl Uses {
     /// Adds a node's next newer record.
     pub(super) fn add(&mut self, record: &Record) {
         let is_inside = self.period.contains(&record.time);
-        for used in &record.grants {
+        if is_inside && record.outcome == Outcome::Ok && record.may_hide_change() {
+            self.untracked_minutes.insert(record.time.as_unix_ms() / MINUTE_MS);
+        }
+        for (used, done) in record.grant_uses() {
             if used.id == GrantUse::FURTHER {
                 self.has_unlisted_grants |= is_inside;
                 continue;
             }
             let own = self.by_grant.entry(used.id.clone()).or_default();
-            for (kind, path) in BTreeSet::from_iter(record.uses_under(used)) {
+            for (kind, path) in done {
                 let subject = Subject { kind, path, by: actor_of(record) };
                 let operation = (record.node, record.request_id.clone());
                 match record.outcome {
@@ -126,6 +139,12 @@ impl Uses {
     }
 
     pub(super) fn add_to(&self, entry: &mut EvidenceEntry) {
+        if let Some((start, end)) = entry.starts_at.zip(entry.ends_at).filter(|_| entry.level == "write") {
+            // A minute on each side allows for clocks that differ.
+            let [first, last] =
+                [start.minus_ms(MINUTE_MS), end.plus_ms(MINUTE_MS)].map(|at| at.as_unix_ms() / MINUTE_MS);
+            entry.lacks_changes = self.untracked_minutes.range(first..).next().is_some_and(|at| *at <= last);
+        }
         let Some(own) = entry.grant.as_ref().and_then(|id| self.by_grant.get(id)) else { return };
         entry.reads.extend(own.reads.values().cloned());
         for (subject, changes) in &own.changes {

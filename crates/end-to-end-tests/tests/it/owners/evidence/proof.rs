@@ -35,6 +35,69 @@ fn segment_with(company: &Company, text: &str) -> PathBuf {
     paths.find(|path| std::fs::read_to_string(path).unwrap().contains(text)).unwrap()
 }
 
+/// Restarts the vault with a changed copy of the first record that has `text` at the end of its log.
+fn append_copy(company: &mut Company, text: &str, change: impl FnOnce(&mut Record)) {
+    company.vault.terminate();
+    let mut log = std::fs::read_to_string(company.vault.audit_path()).unwrap();
+    let parse = |line: &str| serde_json::from_str::<Record>(line).unwrap();
+    let last = log.lines().last().unwrap().to_owned();
+    let mut copy = parse(log.lines().find(|line| line.contains(text)).unwrap());
+    copy.seq = parse(&last).seq + 1;
+    copy.time = parse(&last).time;
+    copy.request_id = "copy".to_owned();
+    change(&mut copy);
+    let mut line = Vec::new();
+    seal(&copy, &check(last.as_bytes()).unwrap().hash, &mut line).unwrap();
+    log.push_str(std::str::from_utf8(&line).unwrap());
+    std::fs::write(company.vault.audit_path(), log).unwrap();
+    company.vault.resume();
+}
+
+#[tokio::test]
+async fn a_change_through_a_node_of_the_previous_release_fails_its_period_only() {
+    let mut company = Company::start().await;
+    let mut grant = lend("person", "alan");
+    grant["access"]["prod"] = json!("write");
+    company.sign_in("ada").await.json(&in_shop("temporary-access", &grant)).await;
+    company.sign_in("alan").await.json(r#"POST /v1/secret/data/shop/prod {"data": {"A": "c"}}"#).await;
+    expect_code(&run(&company.vault, &["access", "evidence"]), 0, "wrote /secret/shop/prod");
+
+    append_copy(&mut company, "changed_under", |write| {
+        assert_eq!(write.grants, [], "the previous release would list a read");
+        write.changed_under.clear();
+        write.tracks_grants = false;
+    });
+    expect_incomplete(&company, "recorded changes without their grants");
+    let later = boundary().await;
+    expect_code(&run(&company.vault, &["access", "evidence", "--since", &later]), 0, "nothing read");
+}
+
+#[tokio::test]
+async fn a_grant_that_is_neither_logged_nor_stored_fails_its_periods_only() {
+    let mut company = Company::start().await;
+    company.vault.terminate();
+    company.vault.set("VAULT_AUDIT_SEGMENT_BYTES", "65536");
+    company.vault.resume();
+    let admin = Caller::sign_in(&company.vault, ADMIN).await;
+    let ada = company.sign_in("ada").await;
+    let give = in_shop("temporary-access", &lend("person", "alan"));
+    close_segments(&company, &admin).await;
+    ada.json(&give).await;
+    close_segments(&company, &admin).await;
+    let segment = segment_with(&company, "given_temporary");
+    let running = boundary().await;
+    ada.json(&give).await;
+    let replaced = boundary().await;
+    // The last of these takes the place of the first grant in the state.
+    for _ in 0..15 {
+        ada.json(&give).await;
+    }
+    std::fs::remove_file(segment).unwrap();
+    let evidence = |since: &str| run(&company.vault, &["access", "evidence", "--since", since]);
+    expect_code(&evidence(&running), 1, "may be neither logged nor stored");
+    expect_code(&evidence(&replaced), 0, "nothing read");
+}
+
 #[tokio::test]
 async fn a_missing_segment_fails_the_evidence_and_the_export_of_its_period_only() {
     let mut company = Company::start().await;
@@ -80,24 +143,13 @@ async fn an_approval_that_was_only_logged_is_unknown() {
     let second = ask(&alan, "two").await;
 
     // Leave the log as a node does that dies between the record of an approval and its proposal.
-    company.vault.terminate();
-    let mut log = std::fs::read_to_string(company.vault.audit_path()).unwrap();
-    let parse = |line: &str| serde_json::from_str::<Record>(line).unwrap();
-    let last = log.lines().last().unwrap().to_owned();
-    let approval = log.lines().find(|line| line.contains(r#""step":"granted""#)).unwrap();
-    let mut lost = parse(&approval.replace(&first, &second));
-    lost.seq = parse(&last).seq + 1;
-    lost.time = parse(&last).time;
-    lost.request_id = "lost".to_owned();
-    lost.rights.clear();
-    let grant = &mut lost.access.as_mut().unwrap().gave[0];
-    grant.id = "lost".to_owned();
-    grant.until = "2999-01-01T00:00:00.000Z".to_owned();
-    let mut line = Vec::new();
-    seal(&lost, &check(last.as_bytes()).unwrap().hash, &mut line).unwrap();
-    log.push_str(std::str::from_utf8(&line).unwrap());
-    std::fs::write(company.vault.audit_path(), log).unwrap();
-    company.vault.resume();
+    append_copy(&mut company, r#""step":"granted""#, |lost| {
+        lost.rights.clear();
+        let access = lost.access.as_mut().unwrap();
+        access.request = Some(second.clone());
+        access.gave[0].id = "lost".to_owned();
+        access.gave[0].until = "2999-01-01T00:00:00.000Z".to_owned();
+    });
 
     expect_incomplete(&company, "nothing proves that it was applied");
     let ada = company.sign_in("ada").await;
