@@ -1,12 +1,9 @@
 //! Changes and shows each environment's rule for access requests: who may request access, who approves, how many
 //! approvals it takes, for how long access is given, and who is on call and needs no approval.
 
-use std::sync::Arc;
-
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::access::identity::Assignments;
 use hyperion_vault_app::access::logins::INVITED;
-use hyperion_vault_app::cluster_settings::ClusterSettings;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::scan::scan_identities;
@@ -59,19 +56,6 @@ pub struct ListedRule {
 }
 
 impl Projects {
-    /// Whether the caller may ask for an environment. They need not be able to see the project.
-    pub fn may_request(
-        &self,
-        caller: &Principal,
-        project: &Project,
-        environment: &Environment,
-    ) -> Result<bool, AppError> {
-        let rule = environment.request_rule();
-        let view = self.replica.view();
-        Ok(rule.is_on
-            && Participants::new(self, &view)?.caller(caller)?.is_some_and(|it| it.may_ask(project, rule)))
-    }
-
     /// Lists the environments of all projects for which the caller may ask.
     pub fn requestable(&self, caller: &Principal) -> Result<Vec<ListedRule>, AppError> {
         let view = self.replica.view();
@@ -116,8 +100,7 @@ impl Projects {
     }
 
     pub(super) fn can_announce_emergency(&self, view: &View, project: &Project) -> Result<bool, AppError> {
-        ClusterSettings::new(Arc::clone(&self.replica), Arc::clone(&self.grants))
-            .can_announce_emergency(view, project.id)
+        self.settings().can_announce_emergency(view, project.id)
     }
 
     pub(super) async fn find_groups(

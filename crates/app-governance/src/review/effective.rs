@@ -20,7 +20,7 @@ use super::focus::Focus;
 use super::layers::{Inheriting, inheriting};
 use super::ownership::environment_of;
 use super::reasons::alone;
-use super::routes::{Members, Route, Source, Sources, routes};
+use super::routes::{Members, Origin, Route, Source, Sources, routes};
 use super::subject::Rights;
 use super::{AccessReview, Grant, Question, Scope, Subject, SubjectKind};
 use crate::projects::{Child, unadopted};
@@ -305,11 +305,13 @@ impl<'a> Survey<'a> {
             });
         }
         match route.source {
-            Source::Group { .. } if self.sees_all => Some(route.describe()),
-            Source::Group { membership, .. } => Some(format!("the group {}", membership.giver.name)),
+            Source::Held(_, Origin::Group(..)) if self.sees_all => Some(route.describe()),
+            Source::Held(_, Origin::Group(membership, _)) => {
+                Some(format!("the group {}", membership.giver.name))
+            }
             _ if !is_own(route) => Some("a login role or group mapping".to_owned()),
-            Source::Tokens(_) => Some("an earlier login".to_owned()),
-            Source::Temporary(_) => Some("temporary access".to_owned()),
+            Source::Held(_, Origin::Tokens) => Some("an earlier login".to_owned()),
+            Source::Held(_, Origin::Temporary(_)) => Some("temporary access".to_owned()),
             _ => None,
         }
     }
@@ -343,11 +345,11 @@ fn preview_logins(project: &Project, all: &[Project]) -> Vec<Holder> {
 /// Whether the route is a role or policy of the holder itself. Those of a group or login role are listed under that.
 fn is_own(route: &Route<'_>) -> bool {
     match route.source {
-        Source::Login(_) => route.holder.has_own_row(),
+        Source::Held(_, Origin::Login) => route.holder.has_own_row(),
         // A machine has no next login to compare its tokens with, so their grants are not reported as left over.
-        Source::Tokens(_) => route.holder.kind != SubjectKind::Machine,
-        Source::Assigned(_) | Source::Temporary(_) => true,
-        Source::Group { .. }
+        Source::Held(_, Origin::Tokens) => route.holder.kind != SubjectKind::Machine,
+        Source::Held(_, Origin::Assigned | Origin::Temporary(_)) => true,
+        Source::Held(_, Origin::Group(..))
         | Source::Ownership(..)
         | Source::Request(..)
         | Source::OnCall(..)
