@@ -65,17 +65,6 @@ impl Disclosures {
 }
 
 impl People {
-    pub(super) async fn disclosed_items(
-        &self,
-        caller: &Principal,
-        evidence: &Evidence,
-        audit: &mut AuditContext,
-    ) -> Result<(Vec<Item>, Vec<Finding>), AppError> {
-        let certain = self.items_of(caller, evidence, &evidence.certain, audit).await?;
-        let doubtful = self.items_of(caller, evidence, &evidence.doubtful, audit).await?;
-        Ok(with_doubtful(certain, doubtful))
-    }
-
     /// Counts an unwrapped response from a KV mount as a disclosure of its secret.
     pub(super) fn locate_wrapped(&self, seen: &mut Disclosures) -> Result<(), AppError> {
         for (text, span) in seen.wrapped.clone().into_iter().filter(|(path, _)| !is_share(path)) {
@@ -88,7 +77,7 @@ impl People {
         Ok(())
     }
 
-    async fn items_of(
+    pub(super) async fn items_of(
         &self,
         caller: &Principal,
         evidence: &Evidence,

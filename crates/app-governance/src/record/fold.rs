@@ -153,12 +153,7 @@ impl Fold<'_> {
             Some(AccessEffect::Remounted { from, to, disabled_at }) => {
                 // Another mount may have had the old path since.
                 let at = Stamp { time: disabled_at.min(record.time), ..self.span.last };
-                self.rows.push(Row::transfer(
-                    format!("/{from}/"),
-                    format!("/{to}/"),
-                    at,
-                    TransferKind::MountMove,
-                ));
+                self.mount_move(format!("/{from}/"), &to, at);
             }
             Some(AccessEffect::Unwrapped(path)) => self.disclose(Disclosed::Wrapped(path), Seen::Unspecified),
             Some(AccessEffect::KeyCopy | AccessEffect::Accounts(_) | AccessEffect::ValidUntil(_)) | None => {
@@ -183,13 +178,7 @@ impl Fold<'_> {
             (C::Copy, _) => self.transfer(TransferKind::Copy(record.version.unwrap_or(0))),
             (C::MountMove, Some(_)) => self.rows.extend(MethodMove::of(record).map(Row::MethodMove)),
             (C::MountMove, _) if record.mount.is_some() => {
-                let to = format!("/{}/", self.name);
-                self.rows.push(Row::transfer(
-                    self.full_path(""),
-                    to,
-                    self.span.last,
-                    TransferKind::MountMove,
-                ));
+                self.mount_move(self.full_path(""), self.name, self.span.last);
             }
             (C::Engine(action), _) => self.engine_request(action),
             (C::Login | C::Session, secret_id) if is_login => self.login(secret_id)?,
@@ -412,10 +401,15 @@ impl Fold<'_> {
             .unwrap_or(self.name)
     }
 
+    fn mount_move(&mut self, from: String, to: &str, at: Stamp) {
+        let moves = vec![(at, TransferKind::MountMove)];
+        self.rows.push(Row::Transfers(from, format!("/{to}/"), moves, None, None));
+    }
+
     fn retarget(&mut self) {
         if self.record.retargeted {
             let path = self.full_path(self.name);
-            self.rows.push(Row::transfer(path, String::new(), self.span.last, TransferKind::Retarget));
+            self.rows.push(Row::Transfers(path, String::new(), Vec::new(), Some(vec![self.span.last]), None));
         }
     }
 
