@@ -12,7 +12,7 @@ use crate::project::{AccessLevel, Environment, EnvironmentId, Layer, Project, Pr
 use crate::time::{Seconds, Timestamp};
 
 /// The feature level of rules and requests.
-pub const REQUESTS_SINCE: u32 = 18;
+pub(crate) const REQUESTS_SINCE: u32 = 18;
 /// How long a request waits for a decision.
 pub const PENDING_FOR: Seconds = Seconds::new(24 * 3_600);
 /// The most pending requests of one person.

@@ -18,7 +18,8 @@ pub use account::{AccountId, DirectoryAccount, DirectoryId};
 pub use id::IdentityId;
 pub use known::{Ambiguous, ENTITY_PREFIX, Fit, Naming};
 pub use reported::{CONFIRMED_GROUPS_SINCE, UNCONFIRMED_MAX};
-pub use temporary::{TEMPORARY_SINCE, TemporaryGrant, TooManyGrants};
+pub(crate) use temporary::TEMPORARY_SINCE;
+pub use temporary::{TemporaryGrant, TooManyGrants};
 
 use crate::access_request::AccessRequest;
 use crate::auth::{AuthName, GuardedBytes, UserMapping};
@@ -34,7 +35,7 @@ use crate::time::Timestamp;
 /// The feature level from which single sign-on is tied to subjects, and leavers' logins outlast their entities.
 pub const PEOPLE_SINCE: u32 = 16;
 /// The feature level from which an entity or group can have more roles than a token.
-pub const MANY_ROLES_SINCE: u32 = 17;
+pub(crate) const MANY_ROLES_SINCE: u32 = 17;
 
 /// The name of an entity or group. Unique within its kind, ignoring ASCII case.
 pub type IdentityName = ShortText<IDENTITY_NAME_BYTES_MAX>;

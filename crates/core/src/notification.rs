@@ -14,7 +14,7 @@ use crate::project::ProjectId;
 use crate::time::{Seconds, Timestamp};
 
 /// The first feature level with destinations, and with authors in the change log.
-pub const NOTIFICATIONS_SINCE: u32 = 16;
+pub(crate) const NOTIFICATIONS_SINCE: u32 = 16;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Destination {

@@ -9,7 +9,7 @@ use crate::secret::VersionNumber;
 use crate::time::{Seconds, Timestamp};
 
 /// The first feature level at which a rotation can discard its pending password after any fault.
-pub const DISCARDED_PASSWORDS_SINCE: u32 = 18;
+pub(crate) const DISCARDED_PASSWORDS_SINCE: u32 = 18;
 
 /// An invalid rotation setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

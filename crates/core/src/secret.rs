@@ -78,7 +78,7 @@ pub enum SecretFormat {
     /// A username and a password, sealed together.
     #[n(1)]
     UserPass,
-    /// A JSON object, for manual secrets only. Requires feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
+    /// A JSON object, for manual secrets only. Requires feature level `HISTORY_SINCE`.
     #[n(2)]
     Map,
 }

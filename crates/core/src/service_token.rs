@@ -32,7 +32,7 @@ use crate::usage::Ownership;
 pub const RENEWAL_CHECKS_SINCE: u32 = 10;
 
 /// The feature level from which an admin can choose a token's ID.
-pub const CHOSEN_IDS_SINCE: u32 = 15;
+pub(crate) const CHOSEN_IDS_SINCE: u32 = 15;
 
 /// A random identifier for a token, secret ID or one-time response. It is not a credential and may be logged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
@@ -241,7 +241,7 @@ pub struct TokenGrant {
 
 impl TokenGrant {
     /// The feature level from which a token can record the certificates of its login.
-    pub const CERTIFICATES_SINCE: u32 = 16;
+    pub(crate) const CERTIFICATES_SINCE: u32 = 16;
 
     /// Creates a grant with the given limits. It has no rights and no parent, and is not renewable.
     #[must_use]
@@ -341,7 +341,7 @@ pub struct ServiceToken {
     /// The latest previous expiry time, if a renewal shortened the lifetime. An older backup may still contain it.
     #[n(4)]
     pub latest_previous_expiry: Option<Timestamp>,
-    /// Stored from feature level [`OWNERS_SINCE`](crate::state::OWNERS_SINCE) on.
+    /// Stored from feature level `OWNERS_SINCE` on.
     #[n(5)]
     pub ownership: Option<Ownership>,
 }

@@ -37,11 +37,14 @@ pub use command::{Command, Origin, Proposal, ReserveUse, UnreadableProposal};
 pub(crate) use encode::encoded_bytes;
 pub use encode::{EncodeError, encode_after};
 pub use feature_level::{
-    ACCOUNTS_SINCE, CONDITIONS_SINCE, FEATURE_FLOOR, FEATURE_LEVEL, FIRST_FEATURE_LEVEL, HISTORY_SINCE,
-    IDENTITY_SINCE, KNOWN_TOKENS_SINCE, MOUNTS_SINCE, OPTIONAL_ROTATION_SINCE, ORIGINS_SINCE, OWNERS_SINCE,
-    RECORD_OWNERS_SINCE, REVOCATIONS_SINCE, SAFE_DEFAULTS_SINCE, SEALED_ROWS_SINCE, SERVICE_TOKENS_SINCE,
-    SETTLED_ROTATION_SINCE, TARGETS_SINCE, TIMELINE_SINCE, UnsupportedLevel, WATCH_SINCE,
+    ACCOUNTS_SINCE, FEATURE_FLOOR, FEATURE_LEVEL, FIRST_FEATURE_LEVEL, ORIGINS_SINCE, SAFE_DEFAULTS_SINCE,
+    UnsupportedLevel,
 };
+#[cfg(test)]
+use feature_level::{
+    CONDITIONS_SINCE, HISTORY_SINCE, OPTIONAL_ROTATION_SINCE, SETTLED_ROTATION_SINCE, TARGETS_SINCE,
+};
+use feature_level::{MOUNTS_SINCE, OWNERS_SINCE, RECORD_OWNERS_SINCE, WATCH_SINCE};
 pub use login_source::{
     LoginSources, has_valid_login_chain, login_mount, login_role, login_source_exists, login_sources_valid,
     requested_recent_restore,

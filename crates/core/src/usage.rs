@@ -183,7 +183,7 @@ pub struct Quotas {
     pub one_time_bytes: u64,
     #[n(2)]
     pub cubbyhole_bytes: u64,
-    /// `None` below feature level [`RECORD_OWNERS_SINCE`].
+    /// `None` below feature level `RECORD_OWNERS_SINCE`.
     #[n(3)]
     pub records: Option<RecordQuotas>,
 }

@@ -62,7 +62,7 @@ pub struct Change {
     pub version: VersionNumber,
     #[n(4)]
     pub kind: ChangeKind,
-    /// Absent below [`NOTIFICATIONS_SINCE`](crate::notification::NOTIFICATIONS_SINCE), and for some background work.
+    /// Absent below `NOTIFICATIONS_SINCE`, and for some background work.
     #[n(5)]
     pub author: Option<Author>,
 }

@@ -33,7 +33,7 @@ pub struct TokenSettings {
     /// Stored and reported as submitted. See [`TokenType`](super::TokenType).
     #[n(9)]
     pub token_type: Option<TokenText>,
-    /// Also records how the other fields were written. Requires feature level [`MOUNTS_SINCE`](crate::state::MOUNTS_SINCE).
+    /// Also records how the other fields were written. Requires feature level `MOUNTS_SINCE`.
     #[n(10)]
     pub inert: Option<InertFields>,
     /// The ID of the project whose owners created this user or login role. Such a login role has an entity of its own.

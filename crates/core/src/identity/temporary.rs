@@ -10,7 +10,7 @@ use crate::name::RoleName;
 use crate::time::Timestamp;
 
 /// The feature level of temporary grants.
-pub const TEMPORARY_SINCE: u32 = 17;
+pub(crate) const TEMPORARY_SINCE: u32 = 17;
 /// The most grants, running or ended, that one entity or group keeps.
 const GRANTS_MAX: usize = 64;
 /// One project's share of them.

@@ -21,37 +21,34 @@ pub const SAFE_DEFAULTS_SINCE: u32 = 19;
 pub const ACCOUNTS_SINCE: u32 = 15;
 
 /// The first level at which stored certificates, leases and secret IDs count towards the quota of an owner.
-pub const RECORD_OWNERS_SINCE: u32 = 15;
+pub(crate) const RECORD_OWNERS_SINCE: u32 = 15;
 
 /// The first level at which clean-up waits after a jump of the clocks, and cluster time can be rewound.
-pub const TIMELINE_SINCE: u32 = 15;
+pub(crate) const TIMELINE_SINCE: u32 = 15;
 
 /// The first level at which writing a secret's current rotation interval again does not postpone its rotation.
 pub(super) const STEADY_INTERVAL_SINCE: u32 = 16;
 
 /// The first level at which rotation can be turned off and on, and keeps the values that users supplied.
-pub const OPTIONAL_ROTATION_SINCE: u32 = 15;
+pub(crate) const OPTIONAL_ROTATION_SINCE: u32 = 15;
 
 /// The first level at which tokens, one-time values and cubbyholes count towards the quota of an owner.
-pub const OWNERS_SINCE: u32 = 14;
-
-/// The first level at which sensitive fields are encrypted, and mount keys and the integrity key can be replaced.
-pub const SEALED_ROWS_SINCE: u32 = 14;
+pub(crate) const OWNERS_SINCE: u32 = 14;
 
 /// The first level with full paths in roles, policies on named tokens, and roles on identities and token roles.
 pub(super) const PERMISSIONS_SINCE: u32 = 14;
 
 /// The first level with additional KV mounts, cubbyholes, nested auth paths, CRLs and `revoke-orphan`.
-pub const MOUNTS_SINCE: u32 = 12;
+pub(crate) const MOUNTS_SINCE: u32 = 12;
 
 /// The first level with entities and groups, and with templates and parameter constraints in policies.
-pub const IDENTITY_SINCE: u32 = 12;
+pub(crate) const IDENTITY_SINCE: u32 = 12;
 
 /// The first level that records changes to secrets for watchers.
-pub const WATCH_SINCE: u32 = 12;
+pub(crate) const WATCH_SINCE: u32 = 12;
 
 /// The first level with conditional commands: the settings revision and idempotency keys.
-pub const CONDITIONS_SINCE: u32 = 10;
+pub(crate) const CONDITIONS_SINCE: u32 = 10;
 
 /// The first level at which undeleting a version restarts its automatic deletion.
 pub(super) const UNDELETE_RESTARTS_SINCE: u32 = 10;
@@ -60,23 +57,23 @@ pub(super) const UNDELETE_RESTARTS_SINCE: u32 = 10;
 pub const ORIGINS_SINCE: u32 = 2;
 
 /// The first level with rotation targets, generators and rotation status.
-pub const TARGETS_SINCE: u32 = 4;
+pub(crate) const TARGETS_SINCE: u32 = 4;
 
 /// The first level at which a failed attempt that may still reach the database counts as running, a new value clears
 /// earlier failures, and the version limit does not block rotations without a grace period.
-pub const SETTLED_ROTATION_SINCE: u32 = 7;
+pub(crate) const SETTLED_ROTATION_SINCE: u32 = 7;
 
 /// The first level that stores revocations separately from tokens.
-pub const REVOCATIONS_SINCE: u32 = 7;
+pub(crate) const REVOCATIONS_SINCE: u32 = 7;
 
 /// The first level that rejects known tokens as bootstrap tokens, preserves fingerprint entries when names are reused,
 /// and removes stale tokens.
-pub const KNOWN_TOKENS_SINCE: u32 = 8;
+pub(crate) const KNOWN_TOKENS_SINCE: u32 = 8;
 
 /// The first level with version history, soft deletion, authors, maps, and relaxed limits on names and values.
-pub const HISTORY_SINCE: u32 = 9;
+pub(crate) const HISTORY_SINCE: u32 = 9;
 /// The first level with policies, service tokens, auth methods and one-time responses.
-pub const SERVICE_TOKENS_SINCE: u32 = 9;
+pub(crate) const SERVICE_TOKENS_SINCE: u32 = 9;
 
 /// The cluster's feature level is too new for this build. The node must halt to avoid diverging.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

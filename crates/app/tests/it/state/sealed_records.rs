@@ -21,7 +21,7 @@ use hyperion_vault_core::state::command::{
 use hyperion_vault_core::state::table::meta::WrappedIntegrityKey;
 use hyperion_vault_core::state::table::policies::StoredPolicy;
 use hyperion_vault_core::state::table::{cluster_settings, policies, secrets};
-use hyperion_vault_core::state::{Command, FEATURE_LEVEL, Outcome, Refusal, SEALED_ROWS_SINCE};
+use hyperion_vault_core::state::{Command, FEATURE_LEVEL, Outcome, Refusal};
 use hyperion_vault_core::target::{Target, TargetText};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_fixtures::clock::MockClock;
@@ -46,7 +46,7 @@ impl Vault {
     async fn upgraded() -> Vault {
         let (env, clock) = (TestEnv::new(), MockClock::new());
         env.disk.apply(Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] }));
-        env.disk.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: SEALED_ROWS_SINCE - 1 }));
+        env.disk.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: 13 }));
         let node = restarted(&env).await;
         let vault = Vault { keys: replacement(&env, &node, &clock), env, node, clock };
         for command in [vault.policy("p", "# text"), vault.app_role("old", "the id"), secret(1), secret(2)] {

@@ -21,7 +21,7 @@ pub struct AddSecretId {
     /// MAC over [`SecretIdGrant::mac_input`].
     #[n(3)]
     pub mac: GrantMac,
-    /// Ignored below feature level [`RECORD_OWNERS_SINCE`](crate::state::RECORD_OWNERS_SINCE), as older members do.
+    /// Ignored below feature level `RECORD_OWNERS_SINCE`, as older members do.
     #[n(4)]
     pub owner: Option<Owner>,
 }

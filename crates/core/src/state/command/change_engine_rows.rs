@@ -24,7 +24,7 @@ pub struct ChangeEngineRows {
     /// Resources that no lease may refer to.
     #[n(3)]
     pub unleased: Vec<String>,
-    /// Ignored below feature level [`RECORD_OWNERS_SINCE`](crate::state::RECORD_OWNERS_SINCE), as older members do.
+    /// Ignored below feature level `RECORD_OWNERS_SINCE`, as older members do.
     #[n(4)]
     pub charge: Option<RowCharge>,
 }

@@ -38,17 +38,17 @@ pub struct CreateSecret {
     /// Sealed as version [`VersionNumber::FIRST`].
     #[n(7)]
     pub sealed: SealedVersion,
-    /// Only for automatic userpass secrets. Requires feature level [`TARGETS_SINCE`](crate::state::TARGETS_SINCE).
+    /// Only for automatic userpass secrets. Requires feature level `TARGETS_SINCE`.
     #[n(8)]
     pub target: Option<Target>,
-    /// Requires feature level [`TARGETS_SINCE`](crate::state::TARGETS_SINCE).
+    /// Requires feature level `TARGETS_SINCE`.
     #[n(9)]
     pub generator: Option<Generator>,
-    /// Requires feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
+    /// Requires feature level `HISTORY_SINCE`.
     #[n(10)]
     pub author: Option<Author>,
     /// `None` uses the defaults for the secret's kind. Requires feature level
-    /// [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
+    /// `HISTORY_SINCE`.
     #[n(11)]
     pub history: Option<HistorySettings>,
     /// See [`VersionMetadata::is_supplied`].

@@ -25,7 +25,7 @@ pub struct IssueServiceToken {
     /// Creates or updates the entity of a login.
     #[n(2)]
     pub entity_change: Option<ChangeIdentities>,
-    /// Has no effect on the state below feature level [`OWNERS_SINCE`](crate::state::OWNERS_SINCE).
+    /// Has no effect on the state below feature level `OWNERS_SINCE`.
     #[n(3)]
     pub charge: Option<TokenCharge>,
 }

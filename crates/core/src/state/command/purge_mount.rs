@@ -21,7 +21,7 @@ pub struct PurgeMount {
 
 impl PurgeMount {
     /// The first feature level at which revocations outlast a purge, and a restore that follows it.
-    pub const KEEPS_SINCE: u32 = 16;
+    pub(crate) const KEEPS_SINCE: u32 = 16;
 
     /// Whether the mount has kept rows, and no others.
     pub fn is_finished(&self, rows: &dyn Rows) -> Result<bool, StateFault> {

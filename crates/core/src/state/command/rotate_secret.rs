@@ -22,7 +22,7 @@ pub struct RotateSecret {
     #[n(3)]
     pub sealed: SealedVersion,
     /// The user or scheduler that requested the rotation. Requires feature level
-    /// [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
+    /// `HISTORY_SINCE`.
     #[n(4)]
     pub author: Option<Author>,
 }

@@ -32,7 +32,7 @@ pub struct UpdateSecret {
     pub grace_period: Option<Seconds>,
     #[n(6)]
     pub sealed: Option<SealedVersion>,
-    /// `target`, `generator` and `is_applied` require feature level [`TARGETS_SINCE`](crate::state::TARGETS_SINCE).
+    /// `target`, `generator` and `is_applied` require feature level `TARGETS_SINCE`.
     #[n(7)]
     pub target: Option<Setting<Target>>,
     #[n(8)]
@@ -41,11 +41,11 @@ pub struct UpdateSecret {
     /// flag, the value of a secret with a target can change only through rotation.
     #[n(9)]
     pub is_applied: Option<bool>,
-    /// Requires feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
+    /// Requires feature level `HISTORY_SINCE`.
     #[n(10)]
     pub author: Option<Author>,
     /// After the limit is lowered, excess versions are pruned the next time a version becomes a past version. Requires
-    /// feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
+    /// feature level `HISTORY_SINCE`.
     #[n(11)]
     pub versions_max: Option<Setting<VersionsMax>>,
     /// Turns rotation on, which needs `rotation_interval`, or off, which also removes the target and the generator.

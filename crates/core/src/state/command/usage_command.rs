@@ -1,5 +1,5 @@
 //! The commands that manage quotas and what counts towards them. They all need feature level
-//! [`OWNERS_SINCE`](crate::state::OWNERS_SINCE).
+//! `OWNERS_SINCE`.
 
 use minicbor::{Decode, Encode};
 

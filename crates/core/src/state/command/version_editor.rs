@@ -61,7 +61,7 @@ pub(super) struct VersionEditor<'a> {
     rows: &'a mut dyn RowsMut,
     before: Secret,
     pub(super) secret: Secret,
-    /// `None` below feature level [`HISTORY_SINCE`], where only version rows are used, for compatibility with older
+    /// `None` below feature level `HISTORY_SINCE`, where only version rows are used, for compatibility with older
     /// nodes.
     edit: Option<HistoryEdit>,
     batch: versions::Batch,
@@ -102,12 +102,12 @@ impl<'a> VersionEditor<'a> {
         self.level >= level
     }
 
-    /// Returns `None` below feature level [`HISTORY_SINCE`].
+    /// Returns `None` below feature level `HISTORY_SINCE`.
     pub(super) fn settings(&mut self) -> Option<&mut HistorySettings> {
         self.edit.as_mut().map(|edit| &mut edit.history.settings)
     }
 
-    /// Total size of all stored versions, or 0 below feature level [`HISTORY_SINCE`].
+    /// Total size of all stored versions, or 0 below feature level `HISTORY_SINCE`.
     pub(super) fn ciphertext_bytes(&self) -> u64 {
         self.edit.as_ref().map_or(0, |edit| edit.history.ciphertext_bytes())
     }

@@ -12,7 +12,7 @@ use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::wrap::KeyVersion;
 
 /// The first feature level with compaction requests.
-pub const COMPACTION_SINCE: u32 = 14;
+pub(crate) const COMPACTION_SINCE: u32 = 14;
 
 const COMPACTION: &[u8] = b"compaction";
 /// Maximum number of remembered master keys. The oldest is forgotten first.

@@ -10,7 +10,7 @@ use crate::name::RoleName;
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 
-pub const DELETED_ROLES_SINCE: u32 = 17;
+pub(crate) const DELETED_ROLES_SINCE: u32 = 17;
 const NAMES_MAX: u16 = 10_000;
 
 const COVERAGE_KEY: &[u8] = &[Tag::DeletedRoles as u8];
@@ -32,7 +32,7 @@ pub fn get(rows: &dyn Rows, name: &RoleName) -> Result<Option<Timestamp>, StateF
     row::get(rows, &key_of(name))
 }
 
-/// Returns the time after which every deletion is listed, or `None` below [`DELETED_ROLES_SINCE`].
+/// Returns the time after which every deletion is listed, or `None` below `DELETED_ROLES_SINCE`.
 pub fn complete_since(rows: &dyn Rows) -> Result<Option<Timestamp>, StateFault> {
     Ok(row::get::<Coverage>(rows, COVERAGE_KEY)?.map(|coverage| coverage.since))
 }

@@ -9,7 +9,7 @@ use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::token::{Token, TokenFingerprint};
 
 /// The first level with this table. From it on, named tokens are wholly random and carry no mark.
-pub const ENDED_TOKENS_SINCE: u32 = 17;
+pub(crate) const ENDED_TOKENS_SINCE: u32 = 17;
 /// Beyond this number, each new entry replaces the oldest.
 const ENDED_TOKENS_MAX: u64 = 1_000_000;
 
@@ -24,7 +24,7 @@ pub fn contains(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Result<bool,
     Ok(row::get::<u64>(rows, &fingerprint_key(fingerprint))?.is_some())
 }
 
-/// Does nothing below [`ENDED_TOKENS_SINCE`].
+/// Does nothing below `ENDED_TOKENS_SINCE`.
 pub(crate) fn remember(rows: &mut dyn RowsMut, fingerprint: &TokenFingerprint) -> Result<(), StateFault> {
     if meta::feature_level(rows)? < ENDED_TOKENS_SINCE {
         return Ok(());

@@ -45,7 +45,7 @@ pub struct OneTimeResponse {
     /// The accessor of the wrapped token or secret ID, or of the auth method of an invitation.
     #[n(7)]
     pub wrapped_accessor: Option<Accessor>,
-    /// Stored from feature level [`OWNERS_SINCE`](crate::state::OWNERS_SINCE) on.
+    /// Stored from feature level `OWNERS_SINCE` on.
     #[n(8)]
     pub owner: Option<Owner>,
     /// What a share ends with, starting with the token that made it. Stored from feature level

@@ -133,7 +133,7 @@ pub struct Rewound {
     pub reached: Timestamp,
 }
 
-/// Returns `None` below feature level [`TIMELINE_SINCE`](crate::state::TIMELINE_SINCE).
+/// Returns `None` below feature level `TIMELINE_SINCE`.
 pub fn settled(rows: &dyn Rows) -> Result<Option<Settled>, StateFault> {
     row::get(rows, &key(Tag::Meta, &[SETTLED]))
 }
