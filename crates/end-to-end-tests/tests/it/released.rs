@@ -21,6 +21,7 @@ mod server_init;
 mod settings;
 mod stored;
 mod team;
+mod untraced;
 
 use std::fs;
 use std::path::Path;

@@ -41,6 +41,8 @@ use crate::fixtures::disk::{Disk, Table, edit, record, with_checksum, without_ch
 /// Table key prefixes.
 const SECRETS: u8 = 2;
 const VERSIONS: u8 = 3;
+/// The rows for watchers are left out. No read uses them, and they would multiply the cases.
+const CHANGES: u8 = 20;
 
 const OPAQUE: &str = "db/password";
 const OPAQUE_VERSIONS: u64 = 3;
@@ -88,6 +90,7 @@ impl TestEnv {
         env.secrets.delete(permit, None, &mut env.audit_context()).await.unwrap();
         env.create(RECREATED, ["second life 1", ""]).await;
         env.update(RECREATED, ["second life 2", ""]).await;
+        env.disk.overwrite(env.disk.rows().into_iter().filter(|(key, _)| key[0] != CHANGES).collect());
         let failures = env.check_all(&env.disk.rows(), "nothing").await;
         assert!(failures.is_empty(), "reads failed before tampering: {failures:?}");
         env
@@ -296,6 +299,7 @@ async fn detects_substituted_row() {
     let rows = env.disk.rows();
     let snapshots = env.snapshots();
     let mut sources: Vec<_> = snapshots.iter().flat_map(|rows| rows.iter()).collect();
+    sources.retain(|(key, _)| key[0] != CHANGES);
     sources.sort();
     sources.dedup();
     for (source, row) in sources {
