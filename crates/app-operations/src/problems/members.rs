@@ -84,7 +84,7 @@ fn not_joined(member: &MemberStatus, now: Timestamp) -> Problem {
     } else {
         "does not respond"
     };
-    let cause = format!("it has not joined yet: {} {reason}. Writes do not depend on it.", member.address);
+    let cause = format!("it has not joined yet: {} {reason}. It has no vote.", member.address);
     let fix =
         "Set it up with `server init --join`, start it and open its port. To give up, use `cluster remove`.";
     Problem::new(Code::NodeUnreachable, Subject::Node(member.node_id), now, cause, fix)
