@@ -219,6 +219,9 @@ fn header(name: &str, size: usize) -> io::Result<Header> {
     header.set_gid(0);
     header.set_size(size as u64);
     header.set_cksum();
+    // Release 0.8.0 accepts only the traditional form: six digits, a zero byte and a space.
+    let checksum = &mut header.as_old_mut().cksum;
+    *checksum = [checksum[1], checksum[2], checksum[3], checksum[4], checksum[5], checksum[6], 0, b' '];
     Ok(header)
 }
 
@@ -294,6 +297,17 @@ mod tests {
         assert_eq!(unpack(&gzip(header("notes.txt", 1).unwrap().as_bytes())), Err(ArchiveError::Foreign));
         let oversized = header(&part_name(0), PART_BYTES_MAX + 1).unwrap();
         assert_eq!(unpack(&gzip(oversized.as_bytes())), Err(ArchiveError::Damaged));
+    }
+
+    /// That release compares each header byte by byte, and a downgrade restores a snapshot with it.
+    #[test]
+    fn writes_the_same_tar_stream_as_release_0_8() {
+        let tar_of = |archive: &[u8]| {
+            let mut tar = Vec::new();
+            GzDecoder::new(archive).read_to_end(&mut tar).unwrap();
+            tar
+        };
+        assert_eq!(tar_of(&pack(b"backup")), tar_of(include_bytes!("../tests/vectors/archive.tar.gz")));
     }
 
     #[test]
