@@ -2,27 +2,27 @@
 
 use chrono::DateTime;
 use croner::Cron;
-use croner::parser::CronParser;
 use hyperion_vault_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 const TEXT_BYTES_MAX: usize = 512;
-/// Any step from this one on leaves only the start of a range.
-const STEP_MAX: u64 = 60;
-const FIELDS: [(&str, &str); 5] = [
-    ("minute", "0 to 59"),
-    ("hour", "0 to 23"),
-    ("day of month", "1 to 31"),
-    ("month", "1 to 12"),
-    ("day of week", "0 to 7"),
+const MONTHS: &[&str] = &["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
+const WEEKDAYS: &[&str] = &["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
+/// Each field's name, its lowest and highest number, and the names of its numbers.
+const FIELDS: [(&str, u8, u8, &[&str]); 5] = [
+    ("minute", 0, 59, &[]),
+    ("hour", 0, 23, &[]),
+    ("day of month", 1, 31, &[]),
+    ("month", 1, 12, MONTHS),
+    ("day of week", 0, 6, WEEKDAYS),
 ];
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ScheduleError {
     #[error("expected five fields: minute, hour, day of month, month and day of week")]
     Shape,
-    #[error("the {name} must be *, or numbers and ranges from {range}, each with an optional /step")]
-    Field { name: &'static str, range: &'static str },
+    #[error("the {name} must be *, or numbers and ranges from {min} to {max}, each with an optional /step")]
+    Field { name: &'static str, min: u8, max: u8 },
     #[error("no date matches it")]
     Never,
 }
@@ -41,8 +41,11 @@ impl TryFrom<String> for Schedule {
         if text.len() > TEXT_BYTES_MAX || text.split_whitespace().count() != FIELDS.len() {
             return Err(ScheduleError::Shape);
         }
-        let fields: Vec<String> = text.split_whitespace().map(standard_field).collect();
-        let cron = parse(&fields).ok_or_else(|| invalid_field(&fields))?;
+        let fields = text.split_whitespace().zip(FIELDS).map(|(field, (name, min, max, names))| {
+            expand(field, min, max, names).ok_or(ScheduleError::Field { name, min, max })
+        });
+        let fields = fields.collect::<Result<Vec<_>, _>>()?;
+        let cron = fields.join(" ").parse::<Cron>().map_err(|_| ScheduleError::Shape)?;
         let schedule = Schedule { text, cron: Box::new(cron) };
         schedule.find_after(Timestamp::EPOCH).ok_or(ScheduleError::Never)?;
         Ok(schedule)
@@ -69,32 +72,34 @@ impl Schedule {
     }
 }
 
-fn parse(fields: &[String]) -> Option<Cron> {
-    CronParser::builder().sloppy_ranges(true).build().parse(&fields.join(" ")).ok()
-}
-
-/// Names the first field that is invalid on its own, because croner's errors do not.
-fn invalid_field(fields: &[String]) -> ScheduleError {
-    let only = |kept| {
-        (0..).zip(fields).map(move |(at, field)| if at == kept { field.clone() } else { "*".to_owned() })
-    };
-    let invalid = (0..).zip(FIELDS).find(|(at, _)| parse(&Vec::from_iter(only(*at))).is_none());
-    invalid.map_or(ScheduleError::Shape, |(_, (name, range))| ScheduleError::Field { name, range })
-}
-
-/// Translates what Vault's grammar reads differently from croner's.
+/// Rewrites a field as `*` or a list of numbers. croner's own grammar is wider than Vault's, and a node of the previous
+/// release cannot read a role whose schedule goes beyond that.
 ///
-/// A date must match only one of the two day fields, unless one of them is a wildcard. Vault also takes `?`, `*/1` and a
-/// list that contains one of them for a wildcard. It reads `sun` as 0 at the end of a range, and allows any step.
-fn standard_field(field: &str) -> String {
-    let field = field.to_ascii_lowercase().replace('?', "*").replace("sun", "0").replace('+', "");
-    let item = |item: &str| match item.split_once('/').map(|(range, step)| (range, step.parse::<u64>())) {
-        Some(("*", Ok(1))) => "*".to_owned(),
-        Some((range, Ok(step))) => format!("{range}/{}", step.min(STEP_MAX)),
-        _ => item.to_owned(),
+/// A date must match only one of the two day fields, unless one of them is a wildcard. `?`, `*/1` and a list that
+/// contains one of them count as wildcards.
+fn expand(field: &str, min: u8, max: u8, names: &[&str]) -> Option<String> {
+    let number = |text: &str| {
+        let named = (min..=max).zip(names).find(|(_, name)| name.eq_ignore_ascii_case(text));
+        named.map(|(number, _)| number).or_else(|| text.parse().ok())
     };
-    let items: Vec<String> = field.split(',').map(item).collect();
-    if items.iter().any(|item| item == "*") { "*".to_owned() } else { items.join(",") }
+    let mut numbers = Vec::new();
+    let mut has_wildcard = false;
+    for item in field.split(',') {
+        let (range, step) = item.split_once('/').unwrap_or((item, "1"));
+        let step = step.parse::<usize>().ok().filter(|step| *step > 0)?;
+        let is_wildcard = matches!(range, "*" | "?");
+        let (first, last) = match range.split_once('-') {
+            Some((first, last)) => (number(first)?, number(last)?),
+            None if is_wildcard => (min, max),
+            None => (number(range)?, if item.contains('/') { max } else { number(range)? }),
+        };
+        if first < min || last > max || first > last {
+            return None;
+        }
+        has_wildcard |= is_wildcard && step == 1;
+        numbers.extend((first..=last).step_by(step).map(|number| number.to_string()));
+    }
+    Some(if has_wildcard { "*".to_owned() } else { numbers.join(",") })
 }
 
 #[cfg(test)]
@@ -116,7 +121,8 @@ mod tests {
             ("30 2 * * mon-wed", "2027-01-18T02:30:00Z"),
             ("0 0 1 mar,Sep *", "2027-03-01T00:00:00Z"),
             ("0 0 20 * 0", "2027-01-17T00:00:00Z"),
-            ("0 0 20 * 7", "2027-01-17T00:00:00Z"),
+            ("0 0 20 * 0-6", "2027-01-16T00:00:00Z"),
+            ("0 0 * * 1/2", "2027-01-18T00:00:00Z"),
             ("0 0 */1 * mon", "2027-01-18T00:00:00Z"),
             ("0 0 16,* * mon", "2027-01-18T00:00:00Z"),
             ("0 0 */2 * mon", "2027-01-17T00:00:00Z"),
@@ -138,7 +144,14 @@ mod tests {
             ("*/0 * * * *", "minute"),
             ("0 5-3 * * *", "hour"),
             ("0 0 0 * *", "day of month"),
-            ("0 0 * * 8", "day of week"),
+            ("0 0 * * 7", "day of week"),
+            ("0 0 * * 5#2", "day of week"),
+            ("0 0 L * *", "day of month"),
+            ("0 0 15W * *", "day of month"),
+            ("1+5 * * * *", "minute"),
+            ("/5 * * * *", "minute"),
+            ("0 sun * * *", "hour"),
+            ("0 *,noon * * *", "hour"),
             ("0 0 30 2 *", "no date"),
         ] {
             let error = Schedule::try_from(text.to_owned()).err().unwrap().to_string();
