@@ -50,7 +50,7 @@ def test_only_the_bound_principal_with_the_server_id_logs_in(root: Caller, moto:
         nobody.post(f"{mount}/login", login).expect_error(400, like(error))
     client = root.with_token(token_of(nobody.post(f"{mount}/login", keys.login())))
     client.post("auth/token/renew-self").expect_status(200)
-    root.post(f"{mount}/role/{name}", {BOUND: f"{ARN}:role/other"}).expect_nothing()
+    root.post(f"{mount}/role/{name}", {BOUND: f"{ARN}:role/other"}).expect_done()
     client.post("auth/token/renew-self").expect_error(400, like("is not in the role's"))
 
 
@@ -72,7 +72,7 @@ def test_only_wildcards_within_a_path_need_iam(root: Caller, moto: Moto, mount: 
 
     def status(pattern: str) -> int:
         binding = {BOUND: f"{ARN}:{pattern}", "resolve_aws_unique_ids": False}
-        root.post(f"{mount}/role/{name}", binding).expect_nothing()
+        root.post(f"{mount}/role/{name}", binding).expect_done()
         return root.post(f"{mount}/login", login).status
 
     patterns = ("*", "role/*", f"role/team/{name}", "user/*", f"role/{name}*", "role/other/*", "role/team/*")

@@ -35,7 +35,7 @@ pub use hyperion_vault_core::access_request::RequestState;
 pub use kept::{Kept, KeptItem, Taken};
 pub use logins::{LOGIN_PROVIDERS, login_questions};
 pub use members::Grantee;
-pub use requests::{ListedRequest, ListedStep, NewRequest, RequestAction};
+pub use requests::{ListedRequest, ListedStep, NewRequest, RequestAction, StoredRequest};
 pub use temporary::{ListedGrant, TemporaryChange};
 
 pub use crate::projects::actor::full_folder;

@@ -20,6 +20,7 @@ use hyperion_vault_auth::{
 };
 use hyperion_vault_core::auth::{AuthName, CertificateConfig, CertificateRole, ClusterSetting, SettingKind};
 use hyperion_vault_core::service_token::{TokenGrant, TokenText};
+use hyperion_vault_core::text_file::decode_pem;
 use hyperion_vault_core::time::Timestamp;
 use rustls::RootCertStore;
 use rustls::crypto::aws_lc_rs;
@@ -151,7 +152,8 @@ fn revoked_error() -> AuthError {
 }
 
 fn trusted_certificates(role: &CertificateRole) -> Option<Vec<CertificateDer<'static>>> {
-    CertificateDer::pem_slice_iter(role.certificate_pem.as_bytes()).collect::<Result<_, _>>().ok()
+    let pem = decode_pem(role.certificate_pem.as_bytes()).ok()?;
+    CertificateDer::pem_slice_iter(&pem).collect::<Result<_, _>>().ok()
 }
 
 /// Like [`validate`], and also asks the vault's own CAs. That comes last, so that strangers cannot cause the work.

@@ -72,7 +72,6 @@ mod tests {
     use std::cell::{Cell, RefCell};
     use std::time::Duration;
 
-    use hyperion_vault_api::text::KEYS_UNAVAILABLE;
     use tokio::time::{Instant, sleep};
 
     use super::*;
@@ -83,8 +82,9 @@ mod tests {
         (0..count).collect()
     }
 
-    fn refused(status: u16, message: &str) -> ClientError {
-        ClientError::refused(status, message.to_owned())
+    fn kms_failure() -> ClientError {
+        let code = Some(ErrorCode::KmsUnavailable);
+        ClientError::Refused { status: 503, message: String::new(), request_id: None, code }
     }
 
     #[tokio::test(start_paused = true)]
@@ -108,7 +108,7 @@ mod tests {
             sleep(if is_throttled { LATENCY * 10 } else { LATENCY }).await;
             running.set(running.get() - 1);
             if is_throttled && running.get() > 20 {
-                return Err(refused(503, KEYS_UNAVAILABLE));
+                return Err(kms_failure());
             }
             applied.borrow_mut().push(index);
             Ok(())
@@ -124,7 +124,7 @@ mod tests {
         let items = numbers(100);
         let results = run(&items, async |_| {
             calls.set(calls.get() + 1);
-            Err::<(), _>(refused(503, KEYS_UNAVAILABLE))
+            Err::<(), _>(kms_failure())
         });
         assert_eq!(results.await.err().map(|error| (*error.item, error.succeeded)), Some((0, 0)));
         assert!(calls.get() <= CONCURRENT_REQUESTS_MAX);
@@ -135,7 +135,7 @@ mod tests {
         let items = numbers(100);
         let results = run(&items, async |&index| {
             if index == 5 {
-                return Err(refused(412, "changed"));
+                return Err(ClientError::refused(412, "changed".to_owned()));
             }
             sleep(LATENCY).await;
             Ok(())

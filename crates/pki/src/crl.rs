@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use hyperion_vault_core::duration::parse_stored;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_engine::{EngineError, Host, Input, Span, Table, Transaction, inputs};
 use serde::{Deserialize, Serialize};
@@ -62,6 +63,14 @@ impl Setting for CrlSettings {
     const ROW: &'static str = "crl";
 
     fn apply(&self, host: &dyn Host) -> Result<Transaction, EngineError> {
+        for text in
+            [&self.expiry, &self.ocsp_expiry, &self.auto_rebuild_grace_period, &self.delta_rebuild_interval]
+        {
+            ensure!(
+                parse_stored(text).is_ok(),
+                "these durations are stored as written, so use days instead of weeks"
+            );
+        }
         ensure!(
             self.expiry_seconds() >= EXPIRY_SECONDS_MIN,
             "expiry must be at least {EXPIRY_SECONDS_MIN} seconds"

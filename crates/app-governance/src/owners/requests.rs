@@ -27,7 +27,7 @@ use hyperion_vault_core::time::Seconds;
 pub use ask::NewRequest;
 pub use decide::RequestAction;
 pub(super) use hand_back::close_covered;
-pub use list::{ListedRequest, ListedStep};
+pub use list::{ListedRequest, ListedStep, StoredRequest};
 
 use super::Owners;
 use crate::projects::participants::{Participant, Participants};

@@ -98,7 +98,9 @@ impl People {
         while let Some((path, mut sightings)) = by_path.pop_first() {
             let group = comparison.load(path, is_included)?;
             sightings.extend(group.paths.iter().filter_map(|path| by_path.remove(path)).flatten());
-            Box::pin(comparison.compare(group, &sightings)).await?;
+            if group.paths.iter().any(|path| is_included(path)) {
+                Box::pin(comparison.compare(group, &sightings)).await?;
+            }
         }
         Box::pin(comparison.search_projects()).await?;
         Ok(comparison.results.finish(&evidence.confirmations, comparison.is_kms_available))

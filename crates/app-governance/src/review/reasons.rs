@@ -97,7 +97,7 @@ impl AccessReview {
         if is_from_last_login && allowing.as_ref().is_some_and(|found| found.rights.session.is_none()) {
             reasons.push(note("this goes by the account and groups of their last login"));
         }
-        reasons.extend(subject.doubts.iter().map(|doubt| note(doubt)));
+        reasons.extend(subject.doubts.iter().map(note));
         let is_allowed = allowing.is_some();
         Ok(Finding { subject, is_allowed, reasons })
     }

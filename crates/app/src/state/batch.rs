@@ -4,8 +4,8 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::identity::IdentityConflict;
 use hyperion_vault_core::limits::COMMAND_BYTES_MAX;
 use hyperion_vault_core::state::command::{Batch, Conditional};
-use hyperion_vault_core::state::table::meta;
-use hyperion_vault_core::state::{Command, Proposal, Refusal};
+use hyperion_vault_core::state::table::{identities, meta};
+use hyperion_vault_core::state::{Command, Proposal, Refusal, StateFault};
 use hyperion_vault_core::time::Timestamp;
 
 use crate::error::AppError;
@@ -47,6 +47,29 @@ impl Replica {
         self.plan_and_change(plan, |_, _| {}, audit).await
     }
 
+    /// Adds to the audit record the temporary grants that are stored now, and will not be after these commands.
+    pub(super) fn note_dropped_grants(
+        &self,
+        steps: &[Command],
+        audit: &mut AuditContext,
+    ) -> Result<(), StateFault> {
+        let mut dropped = Vec::new();
+        for step in steps {
+            let Command::ChangeIdentities(change) = step else { continue };
+            let kept = change.new.iter().flat_map(|new| new.identity.temporary_grants());
+            let kept = Vec::from_iter(kept.map(|grant| grant.id));
+            for old in &change.old {
+                let stored = identities::get(&*self.view(), old.kind, old.id)?;
+                let grants = stored.iter().flat_map(|stored| stored.identity.temporary_grants());
+                dropped.extend(grants.filter(|grant| !kept.contains(&grant.id)).cloned());
+            }
+        }
+        if !dropped.is_empty() {
+            audit.set_dropped_grants(&dropped);
+        }
+        Ok(())
+    }
+
     async fn plan_and_change<T>(
         &self,
         plan: impl Fn(&View) -> Result<(Vec<Command>, T), ChangeError>,
@@ -61,6 +84,7 @@ impl Replica {
                 return Ok(result);
             }
             describe(&result, audit);
+            self.note_dropped_grants(&steps, audit)?;
             let conditional = Conditional { settings_revision: Some(revision), ..batch(steps)?.into() };
             match self.change(Command::Conditional(conditional), audit).await {
                 // A first login creates its entity without advancing the revision.

@@ -14,12 +14,11 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use hyperion_vault_audit::{AuditContext, AuditError};
 use hyperion_vault_cluster::InternalCall;
-use hyperion_vault_core::identity::TemporaryGrant;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::state::rights::{RightsChange, preview_rights};
+use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::table::rewrap::Pass;
-use hyperion_vault_core::state::table::{identities, meta};
 use hyperion_vault_core::state::{
     Command, Effect, FIRST_FEATURE_LEVEL, Outcome, Refusal, ReserveUse, StateFault, preview,
 };
@@ -340,7 +339,7 @@ impl Replica {
             return Err(refusal.into());
         }
         audit.set_reserve_use(class);
-        audit.set_dropped_grants(&dropped_grants(&command, &self.view())?);
+        self.note_dropped_grants(std::slice::from_ref(command.inner()), audit)?;
         audit.record_before_rights_change(rights).await?;
         match self.propose(command).await? {
             Outcome::Applied(effect) => {
@@ -485,20 +484,6 @@ impl Replica {
     pub fn mark_initialized(&self) {
         self.prepared.get_or_init(|| ());
     }
-}
-
-/// Returns the temporary grants that are stored now, and will not be after the command.
-fn dropped_grants(command: &Command, view: &View) -> Result<Vec<TemporaryGrant>, StateFault> {
-    let Command::ChangeIdentities(change) = command else { return Ok(Vec::new()) };
-    let kept =
-        Vec::from_iter(change.new.iter().flat_map(|new| new.identity.temporary_grants()).map(|it| it.id));
-    let mut dropped = Vec::new();
-    for old in &change.old {
-        let stored = identities::get(&**view, old.kind, old.id)?;
-        let grants = stored.iter().flat_map(|stored| stored.identity.temporary_grants());
-        dropped.extend(grants.filter(|grant| !kept.contains(&grant.id)).cloned());
-    }
-    Ok(dropped)
 }
 
 /// Adds the version or pass number from an effect to the audit record.

@@ -164,7 +164,7 @@ async fn a_log_that_lost_a_hash_is_no_search_output() {
 
 #[tokio::test]
 async fn a_reader_finds_a_gap_whichever_lines_it_gets() {
-    let (directory, log) = log_at(&TIMES).await;
+    let (_directory, log) = log_at(&TIMES).await;
     let gap = async |selection| {
         let mut reader = LogReader::new(1, 2, 9);
         while let Some(first) = reader.next_page {
@@ -176,7 +176,7 @@ async fn a_reader_finds_a_gap_whichever_lines_it_gets() {
         reader.finish()
     };
     assert_eq!([gap(LineSelection::All).await, gap(LineSelection::Evidence).await], [None; 2]);
-    for file in std::fs::read_dir(directory.path()).unwrap().map(|file| file.unwrap().path()) {
+    for file in std::fs::read_dir(log.path().parent().unwrap()).unwrap().map(|file| file.unwrap().path()) {
         if let Some(text) = std::fs::read_to_string(&file).ok().filter(|text| text.contains("at-40")) {
             std::fs::write(&file, text.replace("at-40", "at-41")).unwrap();
         }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use hyperion_vault_auth::{AuthError, Host, invalid};
 use hyperion_vault_core::auth::{Crl, IssuerCrl, MethodSetting, SettingKind};
 use hyperion_vault_core::limits::CRL_SERIALS_MAX;
+use hyperion_vault_core::text_file::decode_pem;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use x509_parser::extensions::ParsedExtension;
@@ -15,7 +16,8 @@ use x509_parser::{parse_x509_certificate, parse_x509_crl};
 
 /// Parses CRLs in PEM. Their signatures and expiry are not checked, because they can only refuse logins.
 pub(super) fn parse(pem: &str) -> Result<Vec<IssuerCrl>, AuthError> {
-    let found = CertificateRevocationListDer::pem_slice_iter(pem.as_bytes());
+    let pem = decode_pem(pem.as_bytes()).map_err(|_| malformed())?;
+    let found = CertificateRevocationListDer::pem_slice_iter(&pem);
     let lists: Option<Vec<_>> = found.map(|der| parse_one(&der.ok()?)).collect();
     lists.filter(|lists| !lists.is_empty()).ok_or_else(malformed)
 }

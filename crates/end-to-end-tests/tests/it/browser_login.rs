@@ -105,7 +105,7 @@ async fn token_equals_a_direct_login_and_ends_with_offboarding() {
     };
     let renewed = expect(renew(), 200).await["auth"]["lease_duration"].as_u64().unwrap();
     assert!((7 * 3_600..=8 * 3_600).contains(&renewed), "{renewed}");
-    vault.expect(Method::POST, USER, json!({"token_roles": ["prod"]}), 204).await;
+    vault.expect(Method::POST, USER, json!({"token_roles": ["prod"]}), 200).await;
     expect(renew(), 400).await;
 
     let pending = approve(&vault, &cookie).await;
@@ -178,6 +178,6 @@ async fn denial_says_when_a_new_login_would_help() {
     assert!(page("/ui/secrets/prod").await.contains("Sign out and in again"));
     assert!(!page("/ui/secrets/other").await.contains("Sign out and in again"));
     assert!(!page("/ui/audit").await.contains("Sign out and in again"));
-    vault.expect(Method::POST, USER, json!({"token_roles": ["admin"]}), 204).await;
+    vault.expect(Method::POST, USER, json!({"token_roles": ["admin"]}), 200).await;
     assert!(page("/ui/audit").await.contains("Sign out and in again"));
 }

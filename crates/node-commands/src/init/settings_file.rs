@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use hyperion_vault_core::text_file::MARK;
+
 /// What needs a backslash between double quotes, for both readers.
 const ESCAPED: &str = "\"\\$`";
 const HEADING: &str = "# Added by `hyperion-vault server init`. See docs/reference/settings.md.\n";
@@ -28,11 +30,19 @@ pub(crate) fn parse(text: &str, reader: Reader) -> io::Result<BTreeMap<String, S
             };
             is_name(name).then_some((name.to_owned(), unquote(value, reader)?))
         });
-        let invalid =
-            || io::Error::other(format!("line {number} must have the form NAME=value or NAME='value'"));
-        settings.extend([setting.ok_or_else(invalid)?]);
+        settings.extend([setting.ok_or_else(|| io::Error::other(format!("line {number} {}", fault(line))))?]);
     }
     Ok(settings)
+}
+
+fn fault(line: &str) -> &'static str {
+    if line.starts_with(MARK) {
+        "starts with a byte-order mark, which systemd and shells take for text: save the file as UTF-8 without one"
+    } else if line.ends_with('\r') {
+        "ends in CRLF, and a shell would keep the CR: save the file with LF line endings"
+    } else {
+        "must have the form NAME=value or NAME='value'"
+    }
 }
 
 /// Gives each setting its value, or removes it. A new value takes the place of the setting's first line.
@@ -144,6 +154,13 @@ mod tests {
             for reader in [Reader::Systemd, Reader::Shell] {
                 assert_eq!(parse(&line, reader).unwrap()["A"], value);
             }
+        }
+    }
+
+    #[test]
+    fn names_what_a_windows_editor_added() {
+        for (text, cause) in [("\u{feff}# Settings\n", "byte-order mark"), ("A=a\r\n", "CRLF")] {
+            assert!(parse(text, Reader::Shell).unwrap_err().to_string().contains(cause), "{cause}");
         }
     }
 

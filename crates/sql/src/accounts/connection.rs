@@ -7,6 +7,7 @@ use hyperion_vault_core::target::{
     DatabaseAccount, DatabaseHost, DatabaseIdentifier, HostError, IdentifierError, SslMode, Target,
     TargetKind, TargetRoles,
 };
+use hyperion_vault_core::text_file::decode_pem;
 use hyperion_vault_crypto::Plaintext;
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
@@ -315,8 +316,9 @@ fn ssl_mode(
 
 fn ca_certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, ConnectionError> {
     let invalid = ConnectionError::Tls("tls_ca must contain CA certificates in PEM format");
+    let blocks = decode_pem(pem.as_bytes()).map_err(|_| invalid)?;
     let certificates: Vec<_> =
-        CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>().map_err(|_| invalid)?;
+        CertificateDer::pem_slice_iter(&blocks).collect::<Result<_, _>>().map_err(|_| invalid)?;
     let (_, unusable) = RootCertStore::empty().add_parsable_certificates(certificates.iter().cloned());
     if unusable > 0 || certificates.is_empty() != pem.is_empty() { Err(invalid) } else { Ok(certificates) }
 }

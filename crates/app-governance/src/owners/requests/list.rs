@@ -59,6 +59,13 @@ pub struct ListedStep {
     pub reason: String,
 }
 
+/// What the state proves about a request.
+pub struct StoredRequest {
+    pub state: RequestState,
+    pub closed: Option<ListedStep>,
+    pub approvers: Vec<String>,
+}
+
 /// What the caller can do with a request.
 struct Options<'a> {
     may_decide: bool,
@@ -117,20 +124,21 @@ impl Owners {
         Ok(ListedRequest { blocked: if has_access { context.why_blocked(case)? } else { None }, ..listed })
     }
 
-    /// Returns the state and the closing step of those requests among `ids` that are still stored. This checks no
-    /// permission, so the `ids` must come from records that the caller may see.
+    /// Returns those requests among `ids` that are still stored. This checks no permission, so the `ids` must come from
+    /// records that the caller may see.
     pub fn request_states(
         &self,
         caller: &Principal,
         ids: &BTreeSet<String>,
-    ) -> Result<BTreeMap<String, (RequestState, Option<ListedStep>)>, AppError> {
+    ) -> Result<BTreeMap<String, StoredRequest>, AppError> {
         let view = self.replica.view();
         let context = RequestContext::new(self, &view, caller, None)?;
         let is_wanted = |request: &&AccessRequest| ids.contains(&request.id.to_string());
         let requesters = context.requesters(|it| it.access_requests().iter().any(|own| is_wanted(&own)))?;
         let found = requesters.iter().flat_map(Identity::access_requests).filter(is_wanted).map(|request| {
             let closed = request.closed.as_ref().map(|(_, step)| step.into());
-            (request.id.to_string(), (context.state(request), closed))
+            let approvers = request.approvals.iter().map(|approval| approval.step.by.clone()).collect();
+            (request.id.to_string(), StoredRequest { state: context.state(request), closed, approvers })
         });
         Ok(found.collect())
     }

@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use hyperion_vault_core::state::table::deadlines::{self, ExpiringItem};
 use hyperion_vault_core::state::table::engine_due::DueRow;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use tokio::time::{Instant, sleep};
@@ -11,6 +12,7 @@ use super::record::StoredLease;
 use crate::engines::Engines;
 use crate::engines::overdue::scan_due;
 use crate::error::AppError;
+use crate::state::scan::PAGE_ROWS;
 
 /// The worker normally finishes a revocation within this time.
 const LATE_AFTER: Seconds = Seconds::new(5);
@@ -24,7 +26,15 @@ impl Engines {
         &self,
         issuers: &[(&str, &str, RangeInclusive<Timestamp>)],
     ) -> Result<Vec<bool>, AppError> {
-        let (now, deadline) = (self.now()?, Instant::now() + Duration::from_secs(LATE_AFTER.get()));
+        let started_at = self.now()?;
+        let deadline = Instant::now() + Duration::from_secs(LATE_AFTER.get());
+        while !issuers.is_empty() && self.may_have_unreleased_leases(started_at)? {
+            if Instant::now() >= deadline {
+                return Ok(vec![true; issuers.len()]);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        let now = self.now()?;
         let late = self.have_unrevoked_leases(issuers, LATE_AFTER, now).await?;
         loop {
             let unrevoked = self.have_unrevoked_leases(issuers, Seconds::new(0), now).await?;
@@ -34,6 +44,12 @@ impl Engines {
             }
             sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// The leases of a token that ended by `now` become due only when the sweep has released them.
+    fn may_have_unreleased_leases(&self, now: Timestamp) -> Result<bool, AppError> {
+        let due = deadlines::due(&*self.replica.view(), now, PAGE_ROWS)?;
+        Ok(due.len() >= PAGE_ROWS || due.iter().any(|due| matches!(due.item, ExpiringItem::LeasesOf(_))))
     }
 
     /// Considers the leases that ended at least `delay` before `now`.

@@ -1,4 +1,4 @@
-//! What a restore does to the CRLs of outside CAs.
+//! Importing the CRLs of outside CAs, and what a restore does to them.
 
 use rcgen::{
     CertificateParams, CertificateRevocationListParams, CertifiedIssuer, KeyIdMethod, KeyPair,
@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use super::{backup, restore};
 use crate::vault::Vault;
 
-/// Imports a CRL of that day, which revokes the serial number `day`.
-async fn import(vault: &Vault, authority: &CertifiedIssuer<'_, KeyPair>, name: &str, day: u8) {
+/// Returns a CRL of that day, which revokes the serial number `day`.
+fn crl(authority: &CertifiedIssuer<'_, KeyPair>, day: u8) -> String {
     let this_update = date_time_ymd(2026, 1, day);
     let revoked = RevokedCertParams {
         serial_number: u64::from(day).into(),
@@ -27,13 +27,28 @@ async fn import(vault: &Vault, authority: &CertifiedIssuer<'_, KeyPair>, name: &
         revoked_certs: vec![revoked],
         key_identifier_method: KeyIdMethod::Sha256,
     };
-    let crl = list.signed_by(authority).unwrap().pem().unwrap();
+    list.signed_by(authority).unwrap().pem().unwrap()
+}
+
+async fn import(vault: &Vault, authority: &CertifiedIssuer<'_, KeyPair>, name: &str, day: u8) {
+    let crl = crl(authority, day);
     vault.expect(Method::POST, &format!("/v1/auth/cert/crls/{name}"), json!({"crl": crl}), 204).await;
 }
 
 async fn serials(vault: &Vault, name: &str) -> Vec<String> {
     let read = vault.expect(Method::GET, &format!("/v1/auth/cert/crls/{name}"), Value::Null, 200).await;
     read["data"]["serials"].as_object().unwrap().keys().cloned().collect()
+}
+
+#[tokio::test]
+async fn imports_every_crl_of_files_with_byte_order_marks() {
+    let vault = Vault::start(&[]);
+    let authority =
+        CertifiedIssuer::self_signed(CertificateParams::default(), KeyPair::generate().unwrap()).unwrap();
+    vault.expect(Method::POST, "/v1/sys/auth/cert", json!({"type": "cert"}), 204).await;
+    let joined = [1, 2].map(|day| format!("\u{feff}{}", crl(&authority, day))).concat();
+    vault.expect(Method::POST, "/v1/auth/cert/crls/joined", json!({"crl": joined}), 204).await;
+    assert_eq!(serials(&vault, "joined").await, ["1", "2"]);
 }
 
 /// Regression: a certificate that was revoked after the backup could log in again.

@@ -105,7 +105,7 @@ async fn full_disk(kind: &'static str) {
     sample.log_in(&client, 503).await;
     sample.with_login(&login, "POST auth/token/renew-self", 200).await;
     disk.leave(5 << 20);
-    sample.admin(&format!("POST {}", client.path), json!({"token_policies": []}), 204).await;
+    sample.admin(&format!("POST {}", client.path), json!({"token_policies": []}), 200).await;
     sample.admin(&format!("DELETE {}", client.path), NONE, 204).await;
     sample.admin("DELETE sys/auth/m", NONE, 204).await;
     disk.free();

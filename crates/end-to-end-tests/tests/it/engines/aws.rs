@@ -333,17 +333,13 @@ fn the_guides_commands_work_with_its_policy() {
 
 /// Regression test: the access record kept a row for each lease, because audit records name those by their IDs.
 #[tokio::test]
-async fn leases_of_one_role_share_a_row_of_the_access_record() {
-    let (vault, _server) = start().await;
-    let mut sizes = Vec::new();
+async fn leases_of_one_role_share_an_entry_of_the_access_record() {
+    let (vault, _server) = start_with_logins().await;
+    let token = log_in(&vault, "ada").await;
     for _ in 0..3 {
-        for role in ["user", "session", "user", "session"] {
-            send(&vault, ADMIN, &format!("GET aws/creds/{role}"), Value::Null, 200).await;
-        }
-        send(&vault, ADMIN, "POST sys/leases/revoke-prefix/aws", Value::Null, 204).await;
-        // This makes the node store what it has seen.
-        expect_code(&run(&vault, &["access", "uses", "--unused", "0s"]), 0, "");
-        sizes.push(crate::backup::backup(&vault).await.lines().count());
+        send(&vault, &token, "GET aws/creds/session", Value::Null, 200).await;
     }
-    assert_eq!(sizes[1], sizes[2]);
+    let report = vault.expect(Method::POST, "/v1/admin/people/offboard", json!({"name": "ada"}), 200).await;
+    let ids = report["exposure"]["items"].as_array().unwrap().iter().filter_map(|item| item["id"].as_str());
+    assert_eq!(Vec::from_iter(ids.filter(|id| id.starts_with("/aws/"))), ["/aws/roles/session"], "{report}");
 }

@@ -51,14 +51,18 @@ pub(super) async fn assert_usable(
 }
 
 /// Bob read these with his other login, before the renames and the move. An admin has confirmed the change of `KEY`.
+/// The records have no IDs of secrets, so what else he saw is unknown.
 async fn assert_verdicts(vault: &Vault) {
     let preview = json!({"name": "userpass/bob"});
     let report = vault.expect(Method::POST, "/v1/admin/people/confirm", preview, 200).await;
     let verdicts = report["exposure"]["verdicts"].as_array().unwrap().iter();
     let found = verdicts.map(|it| json!([it["id"], it["key"], it["verdict"], it["settled"]]));
     let expected = json!([
+        ["/secret/depot/base", null, "unknown", false],
         ["/secret/depot/base", "HOST", "unchanged", false],
+        ["/secret/depot/live", null, "unknown", false],
         ["/secret/depot/live", "KEY", "changed", true],
+        ["/secret/platform/common", null, "unknown", false],
         ["/secret/platform/common", "REGION", "unchanged", false],
     ]);
     assert_eq!(Value::from_iter(found), expected, "{report}");

@@ -88,8 +88,12 @@ impl Machine {
     }
 
     pub(super) async fn start(&mut self) {
+        self.start_until("role list").await;
+    }
+
+    async fn start_until(&mut self, line: &str) {
         self.server.resume();
-        let is_ready = async || self.cli("role list").output().unwrap().status.success();
+        let is_ready = async || self.cli(line).output().unwrap().status.success();
         wait_until("the node accepts the token", is_ready).await;
     }
 
@@ -117,7 +121,8 @@ pub(super) async fn assert_joins_and_rebuilds(release: &Path, recording: &str, m
     let mut first = Machine::new(manifest, FIRST_HOST, &offset);
     unpack(release, recording, &first.server);
     move_home(&first.server, manifest.home.as_ref().unwrap());
-    first.start().await;
+    // Below the floor of feature levels, it serves little else until the expected second node has joined.
+    first.start_until("cluster status").await;
     let has_record = first.server.data_dir().join("data/vault.kit").exists();
     let has_moved = first.server.data_dir().join("tls.crt").exists();
     let status = first.run("status --json");
@@ -125,7 +130,11 @@ pub(super) async fn assert_joins_and_rebuilds(release: &Path, recording: &str, m
     assert_eq!(status.contains("kit_outdated"), has_moved);
     if has_moved {
         // Every other command trusts only the former CA.
-        expect_code(&first.cli("role list").env("VAULT_CACERT", "data/tls.crt").output().unwrap(), 0, "");
+        expect_code(
+            &first.cli("cluster status").env("VAULT_CACERT", "data/tls.crt").output().unwrap(),
+            0,
+            "",
+        );
     }
     // Writing a new kit reads the release's `init.json`.
     first.copy_from(release, recording, KIT);

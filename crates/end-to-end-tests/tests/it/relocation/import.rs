@@ -120,7 +120,9 @@ async fn needs_the_permissions_of_the_equivalent_requests() {
             format!(r#"path "secret/{folder}/*" {{ capabilities = ["{capability}"] }}"#)
         };
         let policy = granted.map(|(index, grant)| rule((index, *grant))).collect::<Vec<_>>().join("\n");
-        vault.expect(Method::POST, "/v1/sys/policies/acl/p", json!({"policy": policy}), 204).await;
+        let write = vault.admin(Method::POST, "/v1/sys/policies/acl/p").json(&json!({"policy": policy}));
+        // The first write warns that a token already names the policy.
+        write.send().await.unwrap().error_for_status().unwrap();
         expect(vault.request(Method::POST, IMPORT).bearer_auth(token).json(request), status).await;
     };
     vault.expect(Method::POST, IMPORT, one_version("one"), 200).await;

@@ -64,7 +64,12 @@ async fn target_requires_read_on_both_secrets() {
     let mut owner = Tab::new(&vault, &token_with_permissions(&vault, "owner", &[("*", "db/*")]).await).await;
     for button in ["test", "save"] {
         let fields = [("hosts", vault.address()), ("login_secret", "root/postgres")];
-        owner.open("/ui/target/db/app").await.press(button, &fields).await.expect(403, "requires `read`");
+        owner
+            .open("/ui/target/db/app")
+            .await
+            .press(button, &fields)
+            .await
+            .expect(403, "read</code> on the secret");
     }
     owner.press("test", &[("login_secret", "")]).await.expect(400, "VAULT_ROTATION_ENABLED is false");
 }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use hyperion_vault_api::time::rfc3339;
-use hyperion_vault_app_governance::owners::{ListedStep, RequestState};
+use hyperion_vault_app_governance::owners::{ListedStep, StoredRequest};
 use hyperion_vault_audit::Record;
 use hyperion_vault_core::access_event::AccessEventKind;
 use hyperion_vault_core::time::Timestamp;
@@ -47,7 +47,7 @@ pub struct EvidenceEntry {
 
 #[derive(Clone)]
 pub struct EvidenceStep {
-    /// An [`AccessEventKind`] or a [`RequestState`] as text.
+    /// An [`AccessEventKind`] or a request's state as text.
     pub step: String,
     pub at: Timestamp,
     pub by: String,
@@ -74,11 +74,13 @@ impl EvidenceStep {
 impl EvidenceEntry {
     /// Adds what the stored request proves. No audit record closes one that is still open, has expired or was ended by
     /// another change.
-    pub(super) fn settle(&mut self, stored: Option<&(RequestState, Option<ListedStep>)>) {
-        let Some((state, closed)) = stored else { return };
+    pub(super) fn settle(&mut self, stored: Option<&StoredRequest>) {
+        let Some(StoredRequest { state, closed, approvers }) = stored else { return };
         let state = state.as_str();
         for step in &mut self.steps {
             step.is_confirmed |= step.step == AccessEventKind::Requested.as_str() || step.step == state;
+            step.is_confirmed |=
+                step.step == AccessEventKind::Approved.as_str() && approvers.contains(&step.by);
         }
         if self.outcome.is_none() {
             self.outcome = Some(state);

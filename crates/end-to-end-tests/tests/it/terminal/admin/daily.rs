@@ -48,7 +48,7 @@ fn a_later_init_adds_the_base_layer_and_names_its_readers() {
 }
 
 #[test]
-fn a_partial_import_reports_what_it_created_and_what_stays() {
+fn an_import_needs_an_owner_and_reports_what_stays() {
     replay("partial_import");
 }
 

@@ -157,7 +157,7 @@ fn linked_logins_later_ends_layers_and_disabled_people_are_routes() {
     admin.expect(
         "project grant shop bob --read prod --for 1h",
         0,
-        &format!("read access to prod until {end}"),
+        &format!("has write access to prod until {end}"),
     );
     admin.ok("project grant shop bob --end prod");
 

@@ -43,7 +43,7 @@ async fn a_new_user_gets_nothing_of_a_deleted_namesake() {
 
     let members = admin.ok("group show admins");
     let former = members.split_whitespace().find(|word| word.starts_with("bob~")).unwrap();
-    admin.expect(&format!("user offboard userpass/{former} --yes"), 1, "shop/prod");
+    admin.expect(&format!("user offboard userpass/{former} --yes"), 0, "shop/prod");
     admin.ok("project grant shop bob --read prod");
     assert_eq!(second.ok(READ), "for-prod");
 

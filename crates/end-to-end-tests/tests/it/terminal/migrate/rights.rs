@@ -35,7 +35,7 @@ async fn report_names_every_difference_from_openbao() {
 
     servers.source.delete("auth/userpass/users/member").await;
     let wider = json!({"policy": r#"path "secret/*" { capabilities = ["read"] }"#});
-    servers.post("sys/policies/acl/project", wider, 204).await;
+    servers.post("sys/policies/acl/project", wider, 200).await;
     let report = servers.migrate(&["--dry-run"], 1);
     for path in ["auth/userpass/users/member", "auth/gitlab/role/job"] {
         assert!(paths(&report, "rights").contains(&path), "{path}: {report}");
