@@ -125,9 +125,13 @@ pub(super) async fn assert_joins_and_rebuilds(release: &Path, recording: &str, m
     first.start_until("cluster status").await;
     let has_record = first.server.data_dir().join("data/vault.kit").exists();
     let has_moved = first.server.data_dir().join("tls.crt").exists();
-    let status = first.run("status --json");
-    assert_eq!(status.contains("kit_unknown"), !has_record);
-    assert_eq!(status.contains("kit_outdated"), has_moved);
+    let status = || {
+        let report = String::from_utf8(first.cli("status --json").output().unwrap().stdout).unwrap();
+        assert!(report.contains("has not joined yet"), "{report}");
+        report
+    };
+    assert_eq!(status().contains("kit_unknown"), !has_record);
+    assert_eq!(status().contains("kit_outdated"), has_moved);
     if has_moved {
         // Every other command trusts only the former CA.
         expect_code(
@@ -139,7 +143,7 @@ pub(super) async fn assert_joins_and_rebuilds(release: &Path, recording: &str, m
     // Writing a new kit reads the release's `init.json`.
     first.copy_from(release, recording, KIT);
     first.run(&format!("server init --dir data --identity {KIT} --save-kit new-kit.txt"));
-    assert!(!first.run("status --json").contains("kit_"));
+    assert!(!status().contains("kit_"));
     let mut second = Machine::new(manifest, SECOND_HOST, &offset);
     second.copy_from(release, recording, JOIN_FILE);
     assert_joins(&first, &mut second).await;
