@@ -277,7 +277,7 @@ pub struct SecretMetadata {
     pub rotation: Option<RotationInfo>,
     /// Number of past versions to keep. Absent if the default for the kind applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Option<u8>, nullable = false))]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u8>, nullable = false, maximum = 100))]
     pub versions_max: Option<u64>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub custom_metadata: BTreeMap<String, String>,

@@ -42,8 +42,7 @@ use hyperion_vault_core::policy::Principal;
 pub use clean_up::{CleanUp, CleanedUp};
 pub use confirmations::{Confirmed, Selection};
 pub use exposure::{Exposure, Item, Place, State};
-pub use findings::Finding;
-pub use hyperion_vault_api::offboarding::OffboardingResult;
+pub use findings::{Finding, OffboardingResult};
 pub use lookalikes::Lookalikes;
 pub use uses::{SecretReader, Usable, UseQuery, UseState, UsedItem, Uses};
 

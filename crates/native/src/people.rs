@@ -7,7 +7,7 @@ use axum::response::Response;
 use hyperion_vault_api::access::{ChangePasswordRequest, PersonRequest};
 use hyperion_vault_api::offboarding::{
     CleanUpReport, CleanUpRequest, CleanUpStep, ExposedItem, ExposureReport, KnownSecret, Offboarding,
-    SeenInProject,
+    OffboardingResult, SeenInProject,
 };
 use hyperion_vault_api::people::PERSON_HEADER;
 use hyperion_vault_api::text::SecretText;
@@ -16,7 +16,7 @@ use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::owners::Owners;
 use hyperion_vault_app_governance::people::{
-    CleanUp, CleanedUp, Exposure, Item, Offboarded, People, Place, State,
+    self, CleanUp, CleanedUp, Exposure, Item, Offboarded, People, Place, State,
 };
 use hyperion_vault_app_governance::review::{AccessReview, Scope, Subject, SubjectKind};
 use hyperion_vault_core::policy::Principal;
@@ -133,7 +133,7 @@ fn exposure_report(exposure: &Exposure) -> ExposureReport {
         acknowledged_gaps: exposure.acknowledged_gaps.clone(),
         caveats: exposure.caveats(),
         verdicts: exposure.findings.iter().map(sign_off::key_verdict).collect(),
-        result: exposure.result(),
+        result: result_of(exposure.result()),
     }
 }
 
@@ -168,4 +168,12 @@ pub(crate) async fn change_password(logins: &Logins, call: &mut Call) -> Handler
     let user = user.ok_or(AppError::denied("the current password is wrong"))?;
     logins.change_own_password(user, owned(&request.new_password), &mut call.audit).await?;
     Ok(respond::no_content())
+}
+
+const fn result_of(result: people::OffboardingResult) -> OffboardingResult {
+    match result {
+        people::OffboardingResult::ToChange => OffboardingResult::ToChange,
+        people::OffboardingResult::Unknown => OffboardingResult::Unknown,
+        people::OffboardingResult::Settled => OffboardingResult::Settled,
+    }
 }

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use hyperion_vault_api::offboarding::OffboardingResult;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::engines::EngineMount;
 use hyperion_vault_app::error::AppError;
@@ -16,6 +15,7 @@ use hyperion_vault_core::policy::{Principal, SecretPermit};
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::time::Timestamp;
 
+use super::OffboardingResult;
 use super::disclosures::with_doubtful;
 use super::evidence::Evidence;
 use super::{Finding, Names, People, certificates, findings};

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use hyperion_vault_api::offboarding::OffboardingResult;
 use hyperion_vault_core::time::Timestamp;
 
 use super::evidence::Evidence;
@@ -24,6 +23,25 @@ pub struct Finding {
     pub(super) equal_versions: BTreeSet<VersionMark>,
     /// Whether the KMS failed during the comparison, so that the value may well be in use.
     pub(super) is_provisional: bool,
+}
+
+/// Ordered from the worst to the best.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum OffboardingResult {
+    ToChange,
+    Unknown,
+    Settled,
+}
+
+impl OffboardingResult {
+    #[must_use]
+    pub const fn label(self) -> &'static str {
+        match self {
+            OffboardingResult::ToChange => "still to change",
+            OffboardingResult::Unknown => "unknown",
+            OffboardingResult::Settled => "settled",
+        }
+    }
 }
 
 impl Verdict {

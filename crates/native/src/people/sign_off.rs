@@ -45,7 +45,7 @@ pub(super) fn key_verdict(finding: &Finding) -> KeyVerdict {
         id: finding.place.id(),
         key: finding.key.clone(),
         verdict: finding.verdict.as_str().into(),
-        result: finding.result(),
+        result: super::result_of(finding.result()),
         settled: finding.is_settled(),
         advice: finding.verdict.advice().into(),
         confirmed: finding.confirmed.as_ref().map(sign_off),

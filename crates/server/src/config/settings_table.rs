@@ -5,6 +5,7 @@ mod azure;
 mod document;
 mod gcp;
 mod keys;
+mod number;
 mod sharing;
 mod shown;
 mod tls;
@@ -37,20 +38,6 @@ impl Setting {
     #[must_use]
     pub const fn is_secret(&self) -> bool {
         matches!(self.values, Values::Secret)
-    }
-
-    pub(super) fn is_duration(&self) -> bool {
-        self.name.ends_with("_SECS")
-    }
-
-    /// Parses the value of a numeric setting, without checking its range. A duration gives its seconds.
-    #[must_use]
-    pub fn parse_number(&self, text: &str) -> Option<u64> {
-        if text.bytes().all(|byte| byte.is_ascii_digit()) {
-            return text.parse().ok();
-        }
-        let duration = hyperion_vault_core::duration::parse_typed(text).ok()?;
-        (self.is_duration() && text.trim() == text).then_some(duration.get())
     }
 }
 

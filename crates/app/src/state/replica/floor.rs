@@ -1,6 +1,7 @@
 //! The floor of feature levels, which every use case assumes. Below it, a node replicates, but serves only what an admin
 //! needs to start, upgrade or remove the members that hold the cluster back.
 
+use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::{Command, FEATURE_FLOOR, StateFault};
 use tokio::time::{Instant, sleep};
 
@@ -73,9 +74,7 @@ fn describe(member: &MemberStatus) -> String {
     if member.reachable {
         format!("node {id} runs an older release, so upgrade it")
     } else {
-        format!(
-            "node {id} does not respond, so start it with this release, or remove it with `hyperion-vault cluster \
-             remove {id}`"
-        )
+        let remove = ShellCommand::new("cluster remove").arg(id);
+        format!("node {id} does not respond, so start it with this release, or remove it with `{remove}`")
     }
 }

@@ -143,7 +143,9 @@ pub(super) async fn assert_joins_and_rebuilds(release: &Path, recording: &str, m
     // Writing a new kit reads the release's `init.json`.
     first.copy_from(release, recording, KIT);
     first.run(&format!("server init --dir data --identity {KIT} --save-kit new-kit.txt"));
-    assert!(!status().contains("kit_"));
+    // A cluster below the floor cannot store the record of the new kit.
+    let report = status();
+    assert!(report.contains(r#""ready":false"#) || !report.contains("kit_"), "{report}");
     let mut second = Machine::new(manifest, SECOND_HOST, &offset);
     second.copy_from(release, recording, JOIN_FILE);
     assert_joins(&first, &mut second).await;
