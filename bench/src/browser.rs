@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use reqwest::RequestBuilder;
-use reqwest::header::{CONTENT_TYPE, COOKIE, SET_COOKIE};
+use reqwest::header::{CONTENT_DISPOSITION, CONTENT_TYPE, COOKIE, LOCATION, SET_COOKIE};
 use reqwest::redirect::Policy;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -36,26 +36,46 @@ impl Browser {
         Ok(Browser { http, address: address.to_owned(), cookie: cookie.to_owned(), form_token })
     }
 
-    pub(crate) async fn open(&self, path: &str) -> anyhow::Result<String> {
-        self.text(self.http.get(format!("{}{path}", self.address))).await
+    /// Opens a path, or submits the form that follows it after a space. Follows a redirect.
+    pub(crate) async fn request(&self, task: &str) -> anyhow::Result<Page> {
+        let url = |path: &str| format!("{}{path}", self.address);
+        let request = match task.split_once(' ') {
+            Some((path, form)) => {
+                with_form(self.http.post(url(path)), format!("{form}&form_token={}", self.form_token))
+            }
+            None => self.http.get(url(task)),
+        };
+        let mut response = request.header(COOKIE, &self.cookie).send().await?;
+        if let Some(location) = response.headers().get(LOCATION) {
+            response = self.http.get(url(location.to_str()?)).header(COOKIE, &self.cookie).send().await?;
+        }
+        let status = response.status();
+        let is_download = response.headers().contains_key(CONTENT_DISPOSITION);
+        let body = response.text().await?;
+        let page = if is_download { Page::Plain(body) } else { Page::Html(body) };
+        ensure!(status.is_success(), "status {status}: {:.1000}", page.text());
+        Ok(page)
     }
+}
 
-    pub(crate) async fn submit(&self, path: &str, form: &str) -> anyhow::Result<String> {
-        let request = self.http.post(format!("{}{path}", self.address));
-        self.text(with_form(request, format!("{form}&form_token={}", self.form_token))).await
-    }
+pub(crate) enum Page {
+    Html(String),
+    Plain(String),
+}
 
-    /// Returns the text of a page, with a space in place of each tag.
-    async fn text(&self, request: RequestBuilder) -> anyhow::Result<String> {
-        let response = request.header(COOKIE, &self.cookie).send().await?;
-        ensure!(response.status().is_success(), "status {}", response.status());
-        let mut html = response.text().await?;
+impl Page {
+    /// Returns the text, with a space in place of each tag.
+    pub(crate) fn text(self) -> String {
+        let mut html = match self {
+            Page::Html(html) => html,
+            Page::Plain(text) => return text,
+        };
         // These tags occur within names.
         for tag in ["<wbr/>", "<mark>", "</mark>"] {
             html = html.replace(tag, "");
         }
         let texts = html.split('<').filter_map(|part| Some(part.split_once('>')?.1));
-        Ok(texts.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" "))
+        texts.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ")
     }
 }
 

@@ -30,7 +30,7 @@ const MACHINE_SECRETS: usize = 80;
 const MACHINE_READS: usize = 4_650;
 pub(crate) const AUDIT_RECORDS_MIN: u32 = 5_000;
 
-const PASSWORD: &str = "the password of a measured person";
+pub(crate) const PASSWORD: &str = "the password of a measured person";
 /// [`PASSWORD`] under bcrypt at the lowest cost that the peers accept.
 const PASSWORD_HASH: &str = "$2a$05$abcdefghijklmnopqrstuuYPp3I06NWdh6po0DXEMts43uTCW558e";
 pub(crate) const CONCURRENCY: usize = 32;

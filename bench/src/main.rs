@@ -9,6 +9,7 @@ mod bare_route;
 mod browser;
 mod callgrind;
 mod chart;
+mod check;
 mod clients;
 mod company;
 mod comparison;
@@ -34,8 +35,8 @@ use clap::{Parser, Subcommand, ValueEnum};
 
 use comparison::{Comparison, DIST, PREVIOUS};
 use part::{
-    builds, certificates, changes, connections, counts, greedy, growth, headline, key_modes, leases, mixed,
-    one_node, remote_kms, resolved, scan, three_nodes, training, transit, watch,
+    builds, certificates, connections, counts, features, greedy, growth, headline, key_modes, leases, mixed,
+    one_node, remote_kms, three_nodes, training, transit, watch,
 };
 use peers::Product;
 use report::Report;
@@ -72,7 +73,8 @@ struct RunArguments {
     /// Path of the HashiCorp Vault binary to compare with
     #[arg(long)]
     hashicorp_vault: Option<PathBuf>,
-    /// Output file for the JSON results. The chart of the part `headline` gets the same name with `.svg`
+    /// Output file for the JSON results. The chart of `headline` gets the same name with `.svg`, and the table of
+    /// `features` with `.md`
     #[arg(long)]
     json: PathBuf,
     /// Working directory on the disk to measure
@@ -81,6 +83,9 @@ struct RunArguments {
     /// Parts to run
     #[arg(long, value_enum, value_delimiter = ',', default_value = "headline,mixed,key-modes,certificates")]
     only: Vec<Part>,
+    /// In the part `features`, run only the cases whose name or interface contains one of these words
+    #[arg(long, value_delimiter = ',', value_name = "WORD")]
+    cases: Vec<String>,
     /// Fail if a goal is missed
     #[arg(long)]
     check: bool,
@@ -120,9 +125,7 @@ enum Part {
     RemoteKms,
     Growth,
     Watch,
-    Resolved,
-    Changes,
-    Scan,
+    Features,
     Transit,
     Leases,
     Greedy,
@@ -195,14 +198,9 @@ async fn run(arguments: &RunArguments) -> anyhow::Result<()> {
         report
             .add(watch::run(&environment, baseline, arguments.watchers, schedule).await.context("watch")?)?;
     }
-    if is_wanted(Part::Resolved) {
-        report.add(resolved::run(&environment, schedule).await.context("resolved")?)?;
-    }
-    if is_wanted(Part::Changes) {
-        report.add(changes::run(&environment).await.context("changes")?)?;
-    }
-    if is_wanted(Part::Scan) {
-        report.add(scan::run(&environment).await.context("scan")?)?;
+    if is_wanted(Part::Features) {
+        let table = arguments.json.with_extension("md");
+        report.add(features::run(&environment, &arguments.cases, &table).await.context("features")?)?;
     }
     if is_wanted(Part::Transit) {
         let openbao = arguments.openbao.as_deref().context("the part `transit` needs --openbao")?;

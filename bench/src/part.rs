@@ -2,10 +2,10 @@
 
 pub(crate) mod builds;
 pub(crate) mod certificates;
-pub(crate) mod changes;
 pub(crate) mod company;
 pub(crate) mod connections;
 pub(crate) mod counts;
+pub(crate) mod features;
 pub(crate) mod greedy;
 pub(crate) mod growth;
 pub(crate) mod headline;
@@ -14,8 +14,6 @@ pub(crate) mod leases;
 pub(crate) mod mixed;
 pub(crate) mod one_node;
 pub(crate) mod remote_kms;
-pub(crate) mod resolved;
-pub(crate) mod scan;
 pub(crate) mod three_nodes;
 pub(crate) mod training;
 pub(crate) mod transit;

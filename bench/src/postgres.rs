@@ -6,22 +6,24 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, ensure};
+use serde_json::json;
 use tempfile::TempDir;
 
 use crate::servers::free_port;
+use crate::vault_api::VaultApi;
 
 /// Location of the PostgreSQL binaries on Debian.
 const BIN_DIR: &str = "/usr/lib/postgresql/15/bin";
 /// The `nobody` user and group. PostgreSQL refuses to run as root.
 const UNPRIVILEGED_ID: u32 = 65_534;
-pub(crate) const SUPERUSER: &str = "postgres";
-pub(crate) const PASSWORD: &str = "benchmark";
+const SUPERUSER: &str = "postgres";
+const PASSWORD: &str = "benchmark";
 /// The verifier of [`PASSWORD`], with one iteration instead of 4,096.
 const VERIFIER: &str = "SCRAM-SHA-256$1:YmVuY2htYXJrLXNhbHQwMA==$WTKP0OLJ0Nn8YQpsB2HRPMtEY27SUcKJeKWlcgkiKK8=:i3j25a5rnI1ByAzdvmeUnsiIPi3DqyuNRL47F1tVb6s=";
 
 /// Stops on drop.
 pub(crate) struct Postgres {
-    pub(crate) port: u16,
+    port: u16,
     home: TempDir,
     is_root: bool,
 }
@@ -41,6 +43,22 @@ impl Postgres {
         let options = format!("-F -h 127.0.0.1 -p {} -k ''", server.port);
         server.run("pg_ctl", &["start", "--log", "log", "--options", &options])?;
         Ok(server)
+    }
+
+    /// Mounts the engine `database`, whose role `app` creates accounts with `statement`.
+    pub(crate) async fn mount(&self, admin: &VaultApi, statement: &str) -> anyhow::Result<()> {
+        let port = self.port;
+        let connection = json!({
+            "plugin_name": "postgresql-database-plugin",
+            "connection_url": format!("postgresql://{{{{username}}}}:{{{{password}}}}@127.0.0.1:{port}/postgres?sslmode=disable"),
+            "username": SUPERUSER,
+            "password": PASSWORD,
+            "allowed_roles": ["app"],
+        });
+        let role = json!({"db_name": "main", "creation_statements": [statement], "default_ttl": "12h"});
+        admin.post("sys/mounts/database", &json!({"type": "database"})).await?;
+        admin.post("database/config/main", &connection).await?;
+        admin.post("database/roles/app", &role).await.map(drop)
     }
 
     fn run(&self, program: &str, arguments: &[&str]) -> anyhow::Result<()> {

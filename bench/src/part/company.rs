@@ -9,9 +9,10 @@ use anyhow::{Context, ensure};
 use serde_json::Value;
 use tokio::time::Instant;
 
-use self::tasks::{AS_ADMIN, AS_MEMBER, Check, MEMBER};
+use self::tasks::{AS_ADMIN, AS_MEMBER, MEMBER};
 use crate::aim::Verdict;
 use crate::browser::Browser;
+use crate::check::Check;
 use crate::company::{AUDIT_RECORDS_MIN, Company, Host, log_in};
 use crate::process::{MIB, Usage, peak_resident_bytes, wait_until_idle};
 use crate::report::{Measurement, Part};
@@ -69,8 +70,7 @@ impl Person<'_> {
         let answer = self.perform(task).await;
         wait_until_idle(&pids).await?;
         let seconds = (Usage::read(&pids)?.cpu_us - before.cpu_us) / 1e6;
-        let checked =
-            answer.and_then(|text| checks.iter().try_for_each(|check| check.verify(&text, self.company)));
+        let checked = answer.and_then(|text| Check::verify_all(checks, &text, self.company, 1));
         let Err(error) = checked else { return Ok(seconds) };
         writeln!(stderr(), "wrong answer to `{task}` after {seconds:.2} s of CPU time: {error:#}")?;
         Ok(f64::NAN)
@@ -78,10 +78,7 @@ impl Person<'_> {
 
     async fn perform(&self, task: &str) -> anyhow::Result<String> {
         if task.starts_with('/') {
-            return match task.split_once(' ') {
-                Some((path, form)) => self.browser.submit(path, form).await,
-                None => self.browser.open(task).await,
-            };
+            return Ok(self.browser.request(task).await?.text());
         }
         let mut command = self.vault.cli(self.environment)?;
         command.args(task.split(' ')).env("VAULT_TOKEN", self.token).current_dir(self.vault.home.path());

@@ -8,7 +8,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use crate::aim::Verdict;
-use crate::postgres::{PASSWORD, Postgres, SUPERUSER};
+use crate::postgres::Postgres;
 use crate::process::{IDLE, MIB, peak_resident_bytes};
 use crate::report::{Measurement, Part};
 use crate::rounds::Schedule;
@@ -60,18 +60,7 @@ pub(crate) async fn run(environment: &Environment, leases: u32, schedule: Schedu
 
 /// The role creates no account, because PostgreSQL would then dominate the time that this part takes.
 async fn configure(admin: &VaultApi, postgres: &Postgres) -> anyhow::Result<()> {
-    let port = postgres.port;
-    let connection = json!({
-        "plugin_name": "postgresql-database-plugin",
-        "connection_url": format!("postgresql://{{{{username}}}}:{{{{password}}}}@127.0.0.1:{port}/postgres?sslmode=disable"),
-        "username": SUPERUSER,
-        "password": PASSWORD,
-        "allowed_roles": ["app"],
-    });
-    let role = json!({"db_name": "main", "creation_statements": ["SELECT 1"], "default_ttl": "12h"});
-    admin.post("sys/mounts/database", &json!({"type": "database"})).await?;
-    admin.post("database/config/main", &connection).await?;
-    admin.post("database/roles/app", &role).await?;
+    postgres.mount(admin, "SELECT 1").await?;
     admin.write_policy("app", &[("database/creds/app", &["read"])]).await
 }
 

@@ -1,10 +1,7 @@
 //! The everyday commands and pages, with the answers that follow from the [data set](crate::company).
 
-use anyhow::ensure;
-
-use self::Check::{Has, Lacks, PerProject, PerTeam, Times};
 use self::Limit::{Quick, Usual};
-use crate::company::Company;
+use crate::check::Check::{self, Has, Lacks, PerProject, PerTeam, Times};
 use crate::servers::VALUE;
 
 /// A command line or the path of a page, optionally followed by a form to submit there. Tasks run in order, so changes come last.
@@ -23,32 +20,6 @@ impl Limit {
             Quick => 0.2,
             Usual => 1.0,
         }
-    }
-}
-
-/// How often an answer contains a text.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Check {
-    Has(&'static str),
-    Lacks(&'static str),
-    Times(&'static str, u32),
-    PerTeam(&'static str, u32),
-    PerProject(&'static str, u32),
-}
-
-impl Check {
-    pub(super) fn verify(self, answer: &str, company: &Company) -> anyhow::Result<()> {
-        let (text, expected) = match self {
-            Has(text) => (text, None),
-            Lacks(text) => (text, Some(0)),
-            Times(text, count) => (text, Some(count)),
-            PerTeam(text, count) => (text, Some(count * company.teams)),
-            PerProject(text, count) => (text, Some(count * company.projects())),
-        };
-        let found = u32::try_from(answer.matches(text).count())?;
-        let is_right = expected.map_or(found > 0, |count| found == count);
-        ensure!(is_right, "expected {self:?}, but found it {found} times in: {answer:.1000}");
-        Ok(())
     }
 }
 

@@ -1,0 +1,150 @@
+//! The cases, with the answers that follow from the [data](super::data). Those that add much data come last.
+
+use super::case::Goal::{AtMost, AtMostTwice};
+use super::case::Step::{Cli, Native, Ui, Vault};
+use super::case::{Case, Goal, Step, case};
+use super::meter::Metric::{ClientMemory, ServerCpu, Wall};
+use crate::check::Check::{self, Has, Lacks, PerProject, PerTeam, Scaled, Times};
+use crate::servers::VALUE;
+
+/// Each group's usual input, and its cases.
+pub(super) const GROUPS: &[(&str, &[Case])] = &[
+    ("50 variables in 4 layers", READS),
+    ("4 environments of 50 variables, 50 changes", CHANGES),
+    ("50 values, a log of 100 MB", LOGS),
+    ("400 secrets, 40 people, 10 projects", COMPANY),
+    ("20,000 audit records, 10 access requests", AUDIT),
+    ("100 records in each engine, 20 database accounts", ENGINES),
+    ("All of the above", WHOLE_VAULT),
+    ("50 variables per file or map, or 200 secrets", IMPORTS),
+];
+
+const RESOLVED: &[Check] = &[Scaled(VALUE, 50), Lacks("${")];
+const PLAIN_READ: Case =
+    case("Plain read", Vault("GET secret/data/shop/flat"), RESOLVED).by("$SERVICE").concurrent();
+
+#[rustfmt::skip]
+const READS: &[Case] = &[
+    case("Resolved read", Vault("GET secret/data/shop/prod"), RESOLVED).by("$SERVICE").concurrent()
+        .goals(&[AtMostTwice(ServerCpu, &PLAIN_READ)]),
+    case("Resolved read", Native("GET batch/resolved/shop/prod"), RESOLVED).by("$SERVICE").concurrent(),
+    case("`run`", Cli("hv run --in shop -e prod -- env"), RESOLVED).by("$SERVICE"),
+    case("`env export`", Cli("hv env export --in shop -e prod"), RESOLVED),
+    case("Export", Ui("/ui/secrets/shop/prod do=download"), RESOLVED),
+    case("`env push` to Heroku", Cli("HEROKU_HOST=$STAND_IN HEROKU_API_KEY=key hv env push --in shop -e prod --to heroku:app$RUN --yes"), &[Scaled("SETTING_", 50)])
+        .then(Cli("export HEROKU_HOST=$STAND_IN HEROKU_API_KEY=key; for mode in --yes --check; do hv env push --in shop -e prod --to heroku:app$RUN $mode || exit; done"), &[]),
+];
+
+const PROMPT: &[Goal] = &[AtMost(Wall, 100.0)];
+const CHANGED: &[Check] = &[Has(r#""id":""#)];
+
+#[rustfmt::skip]
+const CHANGES: &[Case] = &[
+    case("Project editor", Ui("/ui/compare?project=blog"), &[Has("BASE_0")]),
+    case("`env history`", Cli("hv env history --in blog -e prod"), &[Times("RELEASE", 20)]),
+    case("History of an environment", Native("GET batch/changes?map=blog/prod"), &[Times("RELEASE", 20)]).goals(PROMPT),
+    case("History of a project", Native("GET batch/changes?project=blog"), &[Times("RELEASE", 20)]).goals(PROMPT),
+    case("History of a project", Ui("/ui/compare?project=blog history=open"), &[Has("RELEASE"), Has("Older changes")]),
+    case("Change with `env set`", Cli("hv env set RELEASE --in blog -e prod <<< $RUN"), &[Has("RELEASE in blog/prod")]),
+    case("Change a layer", Native(r#"POST batch/changes {"edits": [{"map": "blog/base", "op": "set", "name": "RELEASE", "value": "$RUN"}]}"#), CHANGED).goals(PROMPT),
+    case("Change all environments", Native(concat!(
+        r#"POST batch/changes {"edits": [{"map": "blog/base", "op": "set", "name": "RELEASE", "value": "$RUN"},"#,
+        r#"{"map": "blog/dev", "op": "set", "name": "RELEASE", "value": "$RUN"},"#,
+        r#"{"map": "blog/staging", "op": "set", "name": "RELEASE", "value": "$RUN"},"#,
+        r#"{"map": "blog/prod", "op": "set", "name": "RELEASE", "value": "$RUN"}]}"#,
+    )), CHANGED).goals(PROMPT),
+];
+
+const RIPGREP: Case = case("`rg -F`, for comparison", Cli("rg -F -n -f values log"), &[Times("key=", 1)]);
+
+#[rustfmt::skip]
+const LOGS: &[Case] = &[
+    case("`env scan`", Cli("hv env scan --in keys log; [ $? = 1 ]"), &[Times("log:", 1), Has("KEY_0 in keys/prod")])
+        .goals(&[AtMostTwice(Wall, &RIPGREP), AtMost(ClientMemory, 64.0)]),
+    case("`run --mask`", Cli("hv run --in keys -e prod --mask -- cat log | tail -c 100"), &[Has("ms\nkey=***\n")]),
+];
+
+#[rustfmt::skip]
+const COMPANY: &[Case] = &[
+    case("`secret get`", Cli("hv secret get t001/app1/key1"), &[Has(VALUE)]).constant(),
+    case("Secret page", Ui("/ui/secrets/t000/app1/key1"), &[Has("API_KEY"), Has("t000-policy0")]),
+    case("`secret list`", Cli("hv secret list"), &[PerTeam("/key", 100)]),
+    case("Search for secrets", Ui("/ui/secrets/?q=app3/key4"), &[Has("t000"), Has("key4")]),
+    case("List of projects", Ui("/ui/compare"), &[Has("webshop000"), Has("webshop004")]),
+    case("`project list`", Cli("hv project list"), &[PerProject("webshop", 1)]),
+    case("`status`", Cli("hv status"), &[Has("app9/key9")]),
+    case("Health page", Ui("/ui/health"), &[Has("app9/key9")]),
+    case("Password login", Cli("unset VAULT_TOKEN; XDG_CONFIG_HOME=$PWD/$RUN hv login --method userpass --username t001-user2 <<< $PASSWORD"), &[Has("t001-user2")]).constant(),
+    case("AppRole login", Vault("POST auth/approle/login $APPROLE"), &[Has("t000-policy4")]).constant(),
+    case("Review: `access who-can`", Cli("hv access who-can read t000/app8/key0"), &[Times("t000-user", 10), Lacks("t001")]),
+    case("Review: `access uses --unused`", Cli("hv access uses --unused 1s"), &[PerTeam("app8/key9", 1)]),
+    case("Review: people", Ui("/ui/access"), &[Has("t000-user0"), Has("t000-team")]),
+    case("Review: `user offboard`", Cli("hv user offboard t003-user8 --yes"), &[Times("t003/app8/key", 9)]).once(),
+];
+
+#[rustfmt::skip]
+const AUDIT: &[Case] = &[
+    case("`audit search`", Cli("hv audit search --person t000-user8 --all"), &[Times("secret.read", 9)]),
+    case("Audit search", Ui("/ui/audit?name=t000/app8/key2"), &[Has("t000-user8"), Has("change t000/app8/key2 v1")]),
+    case("`audit search --all`", Cli("hv audit search --action secret.read --all | grep -o -- -service | uniq"), &[Has("-service")]),
+    case("`audit export`", EXPORT_AUDIT, &[]).then(VERIFY_AUDIT, &[Has("intact")]),
+    case("`audit verify`", VERIFY_AUDIT, &[Has("intact")]).after(EXPORT_AUDIT),
+    case("`access evidence`", Cli("hv access evidence --csv"), &[Scaled("INC-", 10)]),
+    case("Evidence of a project", Native("GET admin/access-evidence?project=webshop000"), &[Scaled("INC-", 10)]).by("$OWNER"),
+];
+
+const EXPORT_AUDIT: Step = Cli("hv audit export --since 1d > audit.jsonl");
+const VERIFY_AUDIT: Step = Cli("hv audit verify --path audit.jsonl");
+
+#[rustfmt::skip]
+const ENGINES: &[Case] = &[
+    case("Transit: encrypt a batch of 100", Vault(r#"POST transit/encrypt/orders {"batch_input": $BATCH}"#), &[Scaled("vault:v1:", 100)]),
+    case("Transit: encrypt 100 kB", Cli("hv transit encrypt orders plaintext > ciphertext"), &[])
+        .then(Cli("hv transit decrypt orders ciphertext"), &[Scaled("plaintext ", 10_000)]),
+    case("PKI: list certificates", Ui("/ui/engines/pki"), &[Has("web.shop.example")]),
+    case("PKI: sign", Vault("POST pki/sign/shop $CSR"), &[Has("BEGIN CERTIFICATE")]).constant(),
+    case("PKI: issue, revoke, read the CRL", Cli("hv write /pki/issue/shop common_name=a.shop.example --field certificate | hv write /pki/revoke certificate=- && hv read /pki/cert/crl"), &[Has("revoked"), Has("BEGIN X509 CRL")]),
+    case("SSH: sign", Vault(r#"POST ssh/sign/deploy {"public_key": "$SSH_KEY"}"#), &[Has("ssh-ed25519-cert-v01")]).constant(),
+    case("SSH: list certificates", Ui("/ui/engines/ssh"), &[Has("deploy")]),
+    case("TOTP: read a code", Vault("GET totp/code/user7"), &[Has(r#""code":""#)]).constant(),
+    case("TOTP: list keys", Ui("/ui/engines/totp"), &[Has("user0")]),
+    case("Identity token", Vault("GET identity/oidc/token/cloud"), &[Has(r#""token":"ey"#)]).by("$OWNER").constant(),
+    case("Database: `lease list`", Cli("hv lease list database/creds/app"), &[Has("database/creds/app/")]),
+    case("Database: create an account", Vault("GET database/creds/app"), &[Has(r#""username":"v-"#)]).constant(),
+    case("Database: `run --lease`", Cli("hv run --lease DB=/database/creds/app -- env"), &[Has("DB_USERNAME=v-")]).constant(),
+    case("AWS: assume a role", Vault("GET aws/creds/deploy"), &[Has("ASIABENCHMARK")]).constant(),
+];
+
+const BACK_UP: Step = Cli("rm -f vault.jsonl; hv backup vault.jsonl");
+const LIST: Step = Cli("hv secret list");
+
+#[rustfmt::skip]
+const WHOLE_VAULT: &[Case] = &[
+    case("`backup`", BACK_UP, &[Has("vault.jsonl")]).then(Cli("hv backup verify vault.jsonl"), &[]),
+    case("`restore`", Cli("hv restore vault.jsonl --yes"), &[]).after(BACK_UP).on_empty_server()
+        .then(LIST, &[PerTeam("/key", 100)]),
+    case("`restore` of 10 secrets", Cli("hv restore vault.jsonl --prefix t002/app9/ --yes"), &[]).once()
+        .after(Cli("rm -f vault.jsonl; hv backup vault.jsonl && hv secret delete t002/app9/key1 --yes"))
+        .then(LIST, &[PerTeam("/key", 100)]),
+    case("`migrate`", Cli("VAULT_SOURCE_TOKEN=$ADMIN hv migrate --from $SOURCE"), &[]).on_empty_server()
+        .then(LIST, &[PerTeam("/key", 100)]),
+    case("`kms verify`", Cli("hv kms verify"), &[Has("verified")]),
+];
+
+const IMPORT_LOGINS: &str = "hv secret import chrome.csv --from chrome --into logins$RUN --yes";
+
+#[rustfmt::skip]
+const IMPORTS: &[Case] = &[
+    case("KV: write a map", Vault(r#"POST secret/data/maps/$RUN {"data": $MAP}"#), &[Has(r#""version":1"#)]),
+    case("KV: write a map", Native(r#"POST secrets {"name": "maps/$RUN", "kind": "manual", "data": $MAP}"#), &[Has(r#""version":1"#)]),
+    case("`init` with 3 files", Cli("cd app && rm -f .hyperion-vault.toml && hv init --name app$RUN --yes"), &[])
+        .then(Cli("cd app && hv env export -e prod"), &[Scaled("KEY_", 50)]),
+    case("`env import`", Cli("sed s/$/$RUN/ app/.env | hv env import - --in blog -e dev --merge --yes"), &[Has("blog/dev")])
+        .then(Cli("hv env export --in blog -e dev"), &[Scaled("KEY_", 50)]),
+    case("`secret import` from Chrome", Cli(IMPORT_LOGINS), &[]).once().then(Cli("hv secret list logins"), &[Scaled("/site", 200)]),
+    case("`secret export` of a folder", Cli("hv secret export exported/"), &[Scaled("=ada", 200)])
+        .after(Cli("hv secret import chrome.csv --from chrome --into exported --yes")),
+    case("`secret mv` of a folder", Cli("hv secret mv old/ new/"), &[]).once()
+        .after(Cli("hv secret import chrome.csv --from chrome --into old --yes"))
+        .then(Cli("hv secret list new/"), &[Scaled("/site", 200)]),
+];
