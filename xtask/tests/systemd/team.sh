@@ -3,8 +3,8 @@
 . xtask/tests/systemd/site.sh
 
 package=$1
-guide=docs/getting-started/go-to-production.md
-team_guide=docs/getting-started/replace-a-dotenv-file.md
+guide=docs/getting-started/grow-and-recover.md
+team_guide=docs/getting-started/set-up-a-team.md
 migration_guide=docs/getting-started/migrate-from-vault.md
 directory=https://ca.example.com:14000/dir
 # Short enough to watch the nodes renew by themselves.
@@ -16,8 +16,8 @@ initialize() {
     while IFS='`' read -r _ option _ example _; do
         answers+=("$option" "$example")
         [ "$example" != acme ] || answers+=(--acme-directory "$directory" --acme-accept-terms yes)
-    done < <(grep '^| `--' "$guide")
-    enter "$(block_of "$guide" 'server init')" "${answers[@]}" 'to continue' yes
+    done < <(grep '^| `--' "$team_guide")
+    enter "$(block_of "$team_guide" 'server init')" "${answers[@]}" 'to continue' yes
     mv "$home/$machine/root/hyperion-vault-kit.txt" "$home"
     if inside grep -rlE 'hvt_[A-Za-z0-9_-]{40}|AGE-SECRET-KEY-1' /etc/hyperion-vault /var/lib/hyperion-vault/ /tmp; then
         fail "a token or the recovery key was left on the disk"
@@ -25,13 +25,14 @@ initialize() {
 }
 
 log_in_admin() {
-    log_in admin "$(block_of "$guide" 'vault login')"
+    log_in admin "$(block_of "$team_guide" 'username admin' | grep login)"
 }
 
 # `setup github` is left out, because it contacts GitHub.
 set_up_project() {
-    inside sh -ec 'mkdir wiki; cd wiki; echo KEY=for-dev >.env; echo KEY=for-staging >.env.staging; echo KEY=for-prod >.env.prod'
-    log_in admin "cd wiki; $(block_of "$team_guide" 'user invite' | grep -v 'setup github')" 'to continue' yes
+    inside sh -ec 'mkdir wiki; cd wiki; echo KEY=for-dev >.env; echo KEY=for-prod >.env.prod'
+    log_in admin "cd wiki; $(block_of "$team_guide" 'username admin')" 'to continue' yes
+    enter "$(block_of "$team_guide" 'user invite')"
 }
 
 clone_project() {
@@ -41,7 +42,7 @@ clone_project() {
 }
 
 log_in_and_run() {
-    log_in ada "$(block_of "$team_guide" 'username ada')"
+    log_in ada "$(block_of "$team_guide" 'username ada' | grep -v 'env set')"
     expect_shown "$value"
     enter '! hyperion-vault run -e prod -- ./wiki'
     expect_shown wiki/prod
@@ -53,10 +54,7 @@ move_development_server() {
     inside systemd-run --quiet --unit dev --same-dir sh -c 'exec hyperion-vault server --dev >dev.log'
     eventually inside sh -c "grep -om 1 'hvt_.*' dev.log >dev.token"
     enter "export VAULT_ADDR=http://127.0.0.1:8200 VAULT_TOKEN_FILE=\$PWD/dev.token; $(block_of README.md 'mkdir shop')"
-    enter "$(block_of "$guide" 'vault migrate')"
-    enter "export VAULT_ADDR=http://127.0.0.1:8200 VAULT_TOKEN_FILE=\$PWD/dev.token; mkdir trial; cd trial
-$(awk 'BEGIN { RS = "```" } NR % 2 == 0 && sub(/^sh\n/, "")' "$team_guide")"
-    expect_shown db.internal
+    enter "$(block_of docs/guides/development-servers.md 'vault migrate')"
     inside systemctl stop dev
     enter "cd shop; $(block_of README.md 'token create')"
     expect_shown 'correct horse'
@@ -183,7 +181,7 @@ passed "renewals behind a shared name"
 destroy
 machine=node2
 eventually on colleague change_value without-node-1
-on laptop enter "$(block_of "$guide" 'vault backup')"
+on laptop enter "$(block_of "$team_guide" 'vault backup' | grep backup)"
 on node2 destroy
 on node3 destroy
 old_backups=("$home"/storage/vault/*.jsonl)

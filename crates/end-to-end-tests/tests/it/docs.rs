@@ -121,7 +121,6 @@ fn all_tours_work_on_one_server() {
         README_TOUR,
         ("docs/guides/command-line.md", "## A tour"),
         ("docs/guides/layers-and-project-files.md", "## Example"),
-        ("docs/getting-started/replace-a-dotenv-file.md", "## Try it on your machine"),
         ("docs/concepts/mounts.md", "## Full paths"),
         ("docs/guides/transit.md", ""),
         ("docs/guides/pki.md", ""),

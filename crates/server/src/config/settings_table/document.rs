@@ -6,7 +6,7 @@ const HEADER: &str = "\
 # Settings
 
 Environment variables configure the vault; there is no configuration file. It reads them once, when it starts.
-[`server init`](../getting-started/go-to-production.md) writes those that a node needs, and [the setup by hand](../operations/manual-setup.md) explains them.
+[`server init`](../getting-started/set-up-a-team.md) writes those that a node needs, and [the setup by hand](../operations/manual-setup.md) explains them.
 
 - **Invalid values:** the vault doesn't start. It reports all of them, each on one line with its name and the reason, and
   never shows the value of a secret setting.

@@ -3,82 +3,13 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use reqwest::Method;
 use serde_json::json;
 
-use super::ci_jobs::{Runner, yaml};
-use super::{Cli, expect_code, start, utf_16};
-use crate::authenticator;
-use crate::docs::document;
-use crate::jwt_issuer::JwtIssuer;
+use super::{Cli, start, utf_16};
 use crate::terminal::{shell_in_pty, shell_line};
-use crate::vault::{Vault, expect};
+use crate::vault::Vault;
 
 const FILE: &str = ".hyperion-vault.toml";
-
-/// Chooses a password at the link, enrolls a second factor and returns a token.
-async fn accept_invitation(vault: &Vault, link: &str) -> String {
-    let password = "chosen-by-ada";
-    let form = vault.request(Method::POST, "/ui/invitation").header("sec-fetch-site", "same-origin");
-    let form = form.header("content-type", "application/x-www-form-urlencoded");
-    let form = form.body(format!("code={link}&password={password}&repeated={password}"));
-    assert_eq!(form.send().await.unwrap().status(), 200);
-    let post = async |path, body| expect(vault.request(Method::POST, path).json(&body), 200).await;
-    let login = post("/v1/auth/userpass/login/ada", json!({"password": password})).await;
-    let challenge = &login["auth"]["mfa_requirement"];
-    let method = challenge["mfa_constraints"]["invited-users"]["any"][0]["id"].as_str().unwrap();
-    let mut answer = json!({"mfa_request_id": challenge["mfa_request_id"], "mfa_method_id": method});
-    let key = post("/v1/identity/mfa/method/totp/self-enroll", answer.clone()).await;
-    answer["mfa_payload"] = json!({method: [authenticator::code(key["data"]["url"].as_str().unwrap(), 0)]});
-    post("/v1/sys/mfa/validate", answer).await["auth"]["client_token"].as_str().unwrap().to_owned()
-}
-
-#[tokio::test]
-async fn four_commands_of_the_guide_set_up_a_team() {
-    let vault = start();
-    let admin = Cli::admin(&vault);
-    let github = JwtIssuer::generate();
-    let issuer = github.serve();
-    fs::create_dir(vault.home().join("wiki")).unwrap();
-    admin.save("wiki/.env", "KEY=for-dev\n");
-    admin.save("wiki/.env.staging", "\u{feff}export KEY='for-staging'\r\n");
-    admin.save("wiki/.env.prod", utf_16("KEY=for-prod\r\n"));
-    let guide = document("docs/getting-started/replace-a-dotenv-file.md")
-        .replace("https://vault.example.com:8200", &format!("http://{}", vault.address()));
-    let lines: Vec<_> = guide.split("```").nth(1).unwrap().lines().skip(1).collect();
-    let [login, init, invite, setup] = lines[..] else { panic!("{lines:?}") };
-    let enter = |line: &str, replies: &[(&str, &str)]| {
-        let line = line.replacen("hyperion-vault", &shell_line(&[]), 1);
-        let (code, shown) =
-            shell_in_pty(&vault, &format!("unset VAULT_TOKEN VAULT_ADDR; cd wiki; {line}"), replies);
-        assert!(code == Some(0) && !shown.contains("for-") && !shown.contains("warning"), "{shown}");
-        shown
-    };
-    admin.piped("user create admin --role admin", "chosen-by-admin", 0, "created");
-    enter(login, &[("Password: ", "chosen-by-admin")]);
-    enter(init, &[("to continue: ", "yes")]);
-    let invitation = enter(invite, &[]);
-    // The issuer signs for this repository.
-    let setup = setup.replace("org/wiki", "org/shop");
-    let job = enter(&format!("{setup} --issuer {issuer}"), &[]);
-
-    let link = invitation.split_whitespace().find(|word| word.contains("/ui/invitation#")).unwrap();
-    let ada = Cli { vault: &vault, token: accept_invitation(&vault, link).await };
-    admin.save(FILE, fs::read(vault.home().join("wiki").join(FILE)).unwrap());
-    assert_eq!(ada.ok("run -- printenv KEY"), "for-dev\n");
-    assert_eq!(ada.ok("run -e staging -- printenv KEY"), "for-staging\n");
-    assert_eq!(ada.json("env list --environments"), json!(["dev", "staging"]));
-    ada.piped("env set KEY", "changed", 0, "updated wiki/dev");
-    for line in ["run -e prod -- true", "env get KEY -e prod"] {
-        ada.expect(line, 4, "wiki/prod");
-    }
-    ada.expect("env create demo --from prod --yes", 4, "only an admin or an owner of wiki");
-
-    let job = yaml(&job[job.find("jobs:").unwrap()..]);
-    let step = &job["jobs"]["deploy"]["steps"][1];
-    let runner = Runner::start(github, issuer);
-    expect_code(&runner.step(&step["run"], &step["env"]).output().unwrap(), 0, "deployed with for-prod");
-}
 
 #[test]
 fn init_checks_everything_first_and_overwrites_nothing() {
@@ -86,7 +17,7 @@ fn init_checks_everything_first_and_overwrites_nothing() {
     let cli = Cli::admin(&vault);
     let init = "init --name wiki --yes";
     cli.expect("run -e prod -- true", 2, "hyperion-vault init");
-    cli.save(".env", "KEY=dev\nPORT=80\n");
+    cli.save(".env", "\u{feff}export PORT='80'\r\nKEY=dev\r\n");
     cli.save(".env.prod", "KEY='unclosed\n");
     cli.expect(init, 1, ".env.prod: line 1");
     cli.save(".env.prod", "KEY=prod\n");
@@ -111,7 +42,7 @@ fn init_checks_everything_first_and_overwrites_nothing() {
 fn changes_variables_and_copies_no_history() {
     let vault = start();
     let cli = Cli::admin(&vault);
-    cli.save(".env.prod", "KEY=old\nOTHER=1\n");
+    cli.save(".env.prod", utf_16("KEY=old\r\nOTHER=1\r\n"));
     cli.ok("init --name wiki --yes");
     cli.expect("run -- true", 2, "no default environment");
     cli.piped("env set -e prod KEY", "new\n", 0, "version 2");
@@ -139,7 +70,7 @@ fn changes_variables_and_copies_no_history() {
 fn personal_overrides_and_options_add_to_one_environment() {
     let vault = start();
     let cli = Cli::admin(&vault);
-    cli.save(".env", "KEY=dev\nPORT=80\n");
+    cli.save(".env", "\u{feff}export PORT='80'\r\nKEY=dev\r\n");
     cli.save(".env.prod", "KEY=prod\n");
     cli.save(".env.local", "KEY=mine\n");
     cli.ok("init --name wiki --yes");
