@@ -7,7 +7,7 @@ use std::sync::Arc;
 use redb::{BackendError, CompactionError, CompactionMode, Database, DatabaseError, StorageBackend};
 use tokio::time::Instant;
 
-use super::{DataDirError, DatabaseFile, Disk, WriteThrottle};
+use super::{DataDirError, DatabaseFile, Disk, WriteGate, WriteThrottle};
 use crate::stats::{RunningWrite, StorageStats};
 
 pub(crate) fn open_storage(
@@ -56,6 +56,7 @@ pub(crate) struct CountedBackend {
     inner: Box<dyn StorageBackend>,
     file: DatabaseFile,
     throttle: Arc<WriteThrottle>,
+    gate: WriteGate,
     stats: Arc<StorageStats>,
 }
 
@@ -65,13 +66,15 @@ impl CountedBackend {
         file: DatabaseFile,
         stats: Arc<StorageStats>,
     ) -> io::Result<CountedBackend> {
-        let backend = CountedBackend { inner, file, throttle: Arc::default(), stats };
+        let gate = WriteGate::default();
+        let backend = CountedBackend { inner, file, throttle: Arc::default(), gate, stats };
         backend.note_length()?;
         Ok(backend)
     }
 
-    pub(crate) fn with_throttle(self, throttle: Arc<WriteThrottle>) -> CountedBackend {
-        CountedBackend { throttle, ..self }
+    /// Continues with the throttle and the gate of the file that this one replaces.
+    pub(crate) fn with(self, throttle: Arc<WriteThrottle>, gate: WriteGate) -> CountedBackend {
+        CountedBackend { throttle, gate, ..self }
     }
 
     /// Returns the shared throttle for writes to this file.
@@ -79,11 +82,16 @@ impl CountedBackend {
         Arc::clone(&self.throttle)
     }
 
-    fn begin_write(&self) -> RunningWrite {
-        match self.file {
+    pub(crate) fn gate(&self) -> WriteGate {
+        self.gate.clone()
+    }
+
+    fn begin_write(&self) -> io::Result<RunningWrite> {
+        self.gate.check()?;
+        Ok(match self.file {
             DatabaseFile::Log => self.stats.log_writes.begin(),
             DatabaseFile::State => self.stats.state_writes.begin(),
-        }
+        })
     }
 
     fn note_length(&self) -> io::Result<()> {
@@ -106,13 +114,13 @@ impl StorageBackend for CountedBackend {
     }
 
     fn set_len(&self, len: u64) -> Result<(), BackendError> {
-        let _write = self.begin_write();
+        let _write = self.begin_write()?;
         self.inner.set_len(len)?;
         Ok(self.note_length()?)
     }
 
     fn sync_data(&self) -> Result<(), BackendError> {
-        let _write = self.begin_write();
+        let _write = self.begin_write()?;
         match self.file {
             DatabaseFile::Log => {
                 self.stats.log_syncs.increment();
@@ -129,7 +137,7 @@ impl StorageBackend for CountedBackend {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
-        let write = self.begin_write();
+        let write = self.begin_write()?;
         self.inner.write(offset, data)?;
         // The throttle pauses on purpose.
         drop(write);

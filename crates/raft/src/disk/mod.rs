@@ -12,6 +12,7 @@ mod overlay;
 mod replacement;
 mod space;
 mod throttle;
+mod write_gate;
 
 use std::fmt;
 use std::io;
@@ -26,6 +27,7 @@ pub(crate) use overlay::{OverlayBackend, read_padded};
 use redb::StorageBackend;
 pub use replacement::StateReplacement;
 pub(crate) use throttle::{CpuThrottle, ThrottledFile, WriteThrottle};
+pub(crate) use write_gate::WriteGate;
 
 pub(crate) use backend::{CountedBackend, close_database, open_database, open_storage};
 

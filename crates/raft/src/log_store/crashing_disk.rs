@@ -27,11 +27,13 @@ struct Files {
     mark: Option<CrashingDisk>,
     /// Operations remaining before the injected failure.
     changes_left: Option<u64>,
+    /// The offset of each write.
+    writes: Vec<usize>,
 }
 
 /// Clones share the same contents.
 #[derive(Debug, Default, Clone)]
-pub(super) struct CrashingDisk(Arc<Mutex<Files>>);
+pub(crate) struct CrashingDisk(Arc<Mutex<Files>>);
 
 impl CrashingDisk {
     pub(super) fn with_log_1(log_1: Vec<u8>) -> CrashingDisk {
@@ -50,18 +52,18 @@ impl CrashingDisk {
         self.0.lock().mark.clone()
     }
 
-    pub(super) fn fail_after(&self, changes: u64) {
+    pub(crate) fn fail_after(&self, changes: u64) {
         self.0.lock().changes_left = Some(changes);
     }
 
     /// Returns the disk as a killed process would leave it.
-    pub(super) fn after_kill(&self) -> CrashingDisk {
+    pub(crate) fn after_kill(&self) -> CrashingDisk {
         let files = self.0.lock();
         CrashingDisk::with_contents(files.log.clone(), &files)
     }
 
     /// Returns the disk after a power failure. `is_lost` is called for each unsynced sector.
-    pub(super) fn after_power_cut(&self, mut is_lost: impl FnMut() -> bool) -> CrashingDisk {
+    pub(crate) fn after_power_cut(&self, mut is_lost: impl FnMut() -> bool) -> CrashingDisk {
         let files = self.0.lock();
         let mut log = files.synced.clone();
         resize(&mut log, files.log.len().max(files.synced.len()));
@@ -77,6 +79,11 @@ impl CrashingDisk {
             }
         }
         CrashingDisk::with_contents(log, &files)
+    }
+
+    /// Returns the offsets that were written since the last call.
+    pub(crate) fn take_writes(&self) -> Vec<usize> {
+        std::mem::take(&mut self.0.lock().writes)
     }
 
     /// Flips one bit of the log.
@@ -220,6 +227,7 @@ impl StorageBackend for CrashingDisk {
         }
         files.log[offset..offset + data.len()].copy_from_slice(data);
         files.unsynced.push((offset, data.to_vec()));
+        files.writes.push(offset);
         Ok(())
     }
 }

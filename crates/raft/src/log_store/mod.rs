@@ -21,7 +21,7 @@ mod writer;
 
 #[cfg_attr(not(test), allow(dead_code))]
 #[allow(clippy::unwrap_used, clippy::indexing_slicing)]
-mod crashing_disk;
+pub(crate) mod crashing_disk;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::panic)]
 mod file_tests;

@@ -57,8 +57,6 @@ struct Change {
 
 /// Estimated memory for the first change of a key, excluding the key and the value.
 const KEY_OVERHEAD_BYTES: usize = 128;
-/// The pages of this many neighbouring changes stay in the page cache while a flush visits them twice.
-const FLUSH_RUN_ROWS: usize = 256;
 
 impl Changes {
     fn rows(&self) -> RwLockReadGuard<'_, ChangedRows> {
@@ -85,21 +83,15 @@ impl Changes {
         keys.filter_map(|key| Some((key.to_vec(), rows.as_of(key, read_revision)?))).collect()
     }
 
-    /// Visits each changed row once, with its last value. Within each run of neighbouring keys, removals come first: a new
-    /// version then takes the space of a pruned one, instead of splitting a page that is about to be merged again.
+    /// Visits each changed row once, in key order and with its last value.
     pub(super) fn for_each(
         &self,
         mut visit: impl FnMut(&[u8], Option<&[u8]>) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
         let rows = self.rows();
         let keys = rows.keys.iter().map(SortKey::as_bytes);
-        let mut last = keys.filter_map(|key| Some((key, rows.value_of(rows.latest.get(key)?)))).peekable();
-        while last.peek().is_some() {
-            let (removed, written): (Vec<_>, Vec<_>) =
-                last.by_ref().take(FLUSH_RUN_ROWS).partition(|(_, value)| value.is_none());
-            removed.into_iter().chain(written).try_for_each(|(key, value)| visit(key, value))?;
-        }
-        Ok(())
+        let mut last = keys.filter_map(|key| Some((key, rows.value_of(rows.latest.get(key)?))));
+        last.try_for_each(|(key, value)| visit(key, value))
     }
 }
 

@@ -1,12 +1,17 @@
 //! The state file, which holds all rows as of the last flush. All operations block.
 
+mod chunks;
 mod rewrite;
+#[cfg(test)]
+#[allow(clippy::unwrap_used, clippy::panic)]
+mod tests;
 
 use std::sync::Arc;
 
 use hyperion_vault_core::state::{Overlay, RowsMut};
 use redb::{Database, Durability, ReadableDatabase, ReadableTable, WriteTransaction};
 
+use self::chunks::Chunks;
 pub(crate) use self::rewrite::Rewrite;
 use super::changes::{Changes, Revision};
 use super::file_rows::{FileRows, FileUsers};
@@ -15,7 +20,7 @@ use super::rows::ROWS_TABLE;
 use super::view::{StateView, StoredRows};
 use crate::disk::header::{self, DiskIdentity, NODE_TABLE};
 use crate::disk::{
-    CpuThrottle, DataDirError, DatabaseFile, Disk, WriteThrottle, close_database, open_database, open_storage,
+    DataDirError, DatabaseFile, Disk, WriteGate, WriteThrottle, close_database, open_database, open_storage,
 };
 use crate::encoding::{RecordError, Stored};
 use crate::fault::Fault;
@@ -30,12 +35,14 @@ const MEMBERSHIP_KEY: &str = "membership";
 pub(crate) struct UnrecoveredState {
     database: Database,
     throttle: Arc<WriteThrottle>,
+    gate: WriteGate,
     stats: Arc<StorageStats>,
 }
 
 pub(crate) struct StateFile {
     database: Database,
     throttle: Arc<WriteThrottle>,
+    gate: WriteGate,
     stats: Arc<StorageStats>,
     durable: DurableState,
     health: Arc<StateHealth>,
@@ -61,9 +68,10 @@ impl StateFile {
     ) -> Result<(UnrecoveredState, Option<DiskIdentity>), DataDirError> {
         let storage = open_storage(disk, DatabaseFile::State, stats)?;
         let throttle = storage.throttle();
+        let gate = storage.gate();
         let database = open_database(disk, DatabaseFile::State, storage, cache_bytes)?;
         let identity = header::read(&database, DatabaseFile::State)?;
-        Ok((UnrecoveredState { database, throttle, stats: Arc::clone(stats) }, identity))
+        Ok((UnrecoveredState { database, throttle, gate, stats: Arc::clone(stats) }, identity))
     }
 
     pub(crate) fn durable(&self) -> &DurableState {
@@ -79,35 +87,20 @@ impl StateFile {
         Arc::clone(&self.throttle)
     }
 
-    /// Persists the changes through `applied` in one transaction.
+    /// Persists all changes through `applied`, or none.
     pub(super) fn flush(
         &mut self,
         changes: &Changes,
         applied: Option<LogId>,
         membership: StoredMembership,
     ) -> Result<(), Fault> {
-        let health = self.health();
-        let _writing = health.lock_file();
-        self.release_replaced_pages()?;
-        let transaction = self.begin()?;
-        let mut table = transaction.open_table(ROWS_TABLE).map_err(Fault::state)?;
-        let mut cpu_throttle = CpuThrottle::new(&self.throttle);
-        changes.for_each(|key, value| {
-            cpu_throttle.pause_if_due();
-            match value {
-                Some(value) => drop(table.insert(key, value).map_err(Fault::state)?),
-                None => drop(table.remove(key).map_err(Fault::state)?),
-            }
-            Ok(())
-        })?;
-        drop(table);
-        self.commit(transaction, applied, membership)?;
+        self.persist(applied, membership, |chunks| changes.for_each(|key, value| chunks.add(key, value)))?;
         self.stats.checkpoints.increment();
         self.close_replaced();
         Ok(())
     }
 
-    /// Changes the raw rows in one durable transaction, without a log entry. Only for offline repair.
+    /// Changes the raw rows atomically and durably, without a log entry. Only for offline repair.
     pub(crate) fn edit<T, E: From<Fault>>(
         &mut self,
         edit: impl FnOnce(&mut dyn RowsMut) -> Result<T, E>,
@@ -122,21 +115,15 @@ impl StateFile {
         Ok(result)
     }
 
-    /// Replaces the state with a snapshot in one durable transaction.
+    /// Replaces the state with a snapshot, atomically and durably.
     pub(crate) fn install(&mut self, snapshot: VerifiedSnapshot) -> Result<(), Fault> {
         let SnapshotMeta { last_log_id, last_membership } = snapshot.meta().clone();
-        let health = self.health();
-        let _writing = health.lock_file();
-        self.release_replaced_pages()?;
-        let transaction = self.begin()?;
-        transaction.delete_table(ROWS_TABLE).map_err(Fault::state)?;
-        let mut table = transaction.open_table(ROWS_TABLE).map_err(Fault::state)?;
-        snapshot.for_each_row(|key, value| {
-            table.insert(key, value).map_err(Fault::state)?;
-            Ok(())
-        })?;
-        drop(table);
-        self.commit(transaction, last_log_id, last_membership)
+        // Nothing can be applied meanwhile.
+        self.throttle.set_urgent(true);
+        self.persist(last_log_id, last_membership, |chunks| {
+            chunks.remove_all()?;
+            snapshot.for_each_row(|key, value| chunks.add(key, Some(value)))
+        })
     }
 
     /// Closes and unlocks the file. Reads through remaining views fail.
@@ -161,19 +148,25 @@ impl StateFile {
         Ok(transaction)
     }
 
-    fn commit(
+    /// Only the last commit is durable, and it carries the applied index. A crash before it loses every chunk.
+    fn persist(
         &mut self,
-        transaction: WriteTransaction,
         applied: Option<LogId>,
         membership: StoredMembership,
+        write: impl FnOnce(&mut Chunks<'_>) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
-        write_progress(&transaction, applied, &membership)?;
-        transaction.commit().map_err(Fault::state)?;
-        self.durable = DurableState {
-            table: open_rows(&self.database, &self.health, &self.users)?,
-            applied,
-            membership,
-        };
+        let _writing = self.health.lock_file();
+        self.release_replaced_pages()?;
+        self.gate.all_or_nothing(|| {
+            let mut chunks = Chunks::new(&self.database, &self.throttle);
+            write(&mut chunks)?;
+            chunks.commit()?;
+            let transaction = self.begin()?;
+            write_progress(&transaction, applied, &membership)?;
+            transaction.commit().map_err(Fault::state)
+        })?;
+        let table = open_rows(&self.database, &self.health, &self.users)?;
+        self.durable = DurableState { table, applied, membership };
         Ok(())
     }
 }
@@ -195,8 +188,8 @@ impl UnrecoveredState {
         let users = FileUsers::default();
         let durable =
             DurableState { table: open_rows(&self.database, &health, &users)?, applied, membership };
-        let UnrecoveredState { database, throttle, stats } = self;
-        Ok(StateFile { database, throttle, stats, durable, health, users, replaced: Vec::new() })
+        let UnrecoveredState { database, throttle, gate, stats } = self;
+        Ok(StateFile { database, throttle, gate, stats, durable, health, users, replaced: Vec::new() })
     }
 }
 
@@ -259,29 +252,4 @@ pub(super) fn read_progress(database: &Database) -> Result<(Option<LogId>, Store
 
 fn record_fault(error: RecordError) -> Fault {
     Fault::State(error.to_string())
-}
-
-#[cfg(test)]
-#[allow(clippy::unwrap_used)]
-mod tests {
-    use super::*;
-    use crate::config::NodeConfig;
-    use crate::disk::DataDir;
-    use crate::storage::Storage;
-
-    /// The rows fill about 3 MiB of pages, and the file grows by doubling, so a third copy would make it 16 MiB.
-    #[test]
-    fn rewriting_all_rows_needs_two_copies() {
-        let directory = tempfile::tempdir().unwrap();
-        let disk = DataDir::open(directory.path()).unwrap();
-        let stats = Arc::default();
-        let mut file = Storage::open(&disk, &NodeConfig::new(1, [7; 40]), &stats).unwrap().state;
-        for byte in 1..=6 {
-            let changes = Changes::default();
-            let rows = (0..3_000_u32).map(|number| (number.to_be_bytes().to_vec(), Some(vec![byte; 900])));
-            changes.add(Revision::after(None), rows);
-            file.flush(&changes, None, StoredMembership::default()).unwrap();
-            assert!(stats.state_file_bytes.get() >> 20 <= 8, "{} bytes", stats.state_file_bytes.get());
-        }
-    }
 }

@@ -6,11 +6,10 @@ use std::sync::Arc;
 
 use redb::{Database, ReadableDatabase, StorageBackend};
 
-use super::{StateFile, open_rows, write_progress};
+use super::{Chunks, StateFile, open_rows, write_progress};
 use crate::disk::header::{self, NODE_TABLE};
-use crate::disk::{CountedBackend, CpuThrottle, DatabaseFile, StateReplacement};
+use crate::disk::{CountedBackend, DatabaseFile, StateReplacement};
 use crate::fault::Fault;
-use crate::state::rows::ROWS_TABLE;
 
 /// Holds the number of the last completed compaction request, as a big-endian `u64`.
 const COMPACTED_KEY: &str = "compacted";
@@ -51,9 +50,12 @@ impl StateFile {
         let identity = header::read(&self.database, DatabaseFile::State)?.ok_or("it has no header")?;
         let storage =
             CountedBackend::new(rewrite.file.open()?, DatabaseFile::State, Arc::clone(&self.stats))?;
-        let storage = storage.with_throttle(self.throttle());
+        let storage = storage.with(self.throttle(), self.gate.clone());
         let database =
             redb::Builder::new().set_cache_size(rewrite.cache_bytes).create_with_backend(storage)?;
+        let mut chunks = Chunks::new(&database, &self.throttle);
+        self.durable.for_each_row(|key, value| chunks.add(key, Some(value)))?;
+        chunks.commit()?;
         let mut transaction = database.begin_write()?;
         transaction.set_quick_repair(true);
         header::write(&transaction, &identity)?;
@@ -61,13 +63,6 @@ impl StateFile {
         transaction
             .open_table(NODE_TABLE)?
             .insert(COMPACTED_KEY, rewrite.request.to_be_bytes().as_slice())?;
-        let mut table = transaction.open_table(ROWS_TABLE)?;
-        let mut throttle = CpuThrottle::new(&self.throttle);
-        self.durable.for_each_row(|key, value| {
-            throttle.pause_if_due();
-            table.insert(key, value).map(drop).map_err(Fault::state)
-        })?;
-        drop(table);
         transaction.commit()?;
         let reader = rewrite.file.open()?;
         rewrite.file.rename()?;
