@@ -15,8 +15,8 @@ const ELECTION_TIMEOUT_MIN_MS: u64 = 225;
 const ELECTION_TIMEOUT_MAX_MS: u64 = LEADER_LEASE_MS;
 /// openraft's default of 200 ms is too short to install a large snapshot.
 const INSTALL_SNAPSHOT_TIMEOUT_MS: u64 = 60_000;
-/// Capacity of the proposal queue. Callers wait when it is full.
-const WAITING_PROPOSALS_MAX: u64 = 4_096;
+/// Capacity of openraft's request queue, in which a group of proposals counts once. Callers wait when it is full.
+const WAITING_REQUESTS_MAX: u64 = 512;
 /// Maximum entries per append to the local log.
 const APPEND_ENTRIES_MAX: u64 = 1_024;
 
@@ -29,7 +29,7 @@ pub(super) fn consensus_config(config: &NodeConfig) -> Result<openraft::Config, 
         install_snapshot_timeout: INSTALL_SNAPSHOT_TIMEOUT_MS,
         max_payload_entries: MESSAGE_ENTRIES_MAX,
         max_append_entries: Some(APPEND_ENTRIES_MAX),
-        api_channel_size: Some(WAITING_PROPOSALS_MAX),
+        api_channel_size: Some(WAITING_REQUESTS_MAX),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_every_entries),
         max_in_snapshot_log_to_keep: config.log_entries_kept,
         // Send a snapshot only if the entries that a member needs have been purged.

@@ -27,7 +27,7 @@ use crate::fault::{Fault, FaultLatch, OnFault};
 use crate::log_store::{LineageStore, LogReader, LogStore, LogWriter};
 use crate::membership::{MembershipChanger, failover, form, reconciler, update_eligibility};
 use crate::peers::{ClusterClock, Fitness, LocalNode, PeerTable, heartbeat, replacement};
-use crate::proposal::{Proposer, ReadIndex};
+use crate::proposal::{ProposalGroups, Proposer, ReadIndex};
 use crate::snapshot::SnapshotDir;
 use crate::state::{FlushPolicy, PendingProposals, StateHandle, StateMachine, StateWriter};
 use crate::stats::StorageStats;
@@ -296,6 +296,7 @@ impl Services {
         let free_space = &core.free_space;
         let proposer = Arc::new(Proposer {
             consensus: consensus.clone(),
+            groups: ProposalGroups::start(consensus.raft.clone(), tasks),
             state: state.clone(),
             pending: Arc::clone(&core.pending),
             clock: Arc::clone(clock),

@@ -1,12 +1,14 @@
 //! Operations that go through the leader: proposals and read indexes.
 
 mod follower_vote;
+mod groups;
 mod probe;
 mod proposer;
 mod read_index;
 
 use std::time::Duration;
 
+pub(crate) use groups::ProposalGroups;
 pub use hyperion_vault_cluster::ProposeError;
 pub(crate) use proposer::{Proposer, WriteResult};
 pub(crate) use read_index::ReadIndex;

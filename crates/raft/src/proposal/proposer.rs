@@ -12,10 +12,9 @@ use hyperion_vault_core::state::{
     Command, FIRST_FEATURE_LEVEL, ORIGINS_SINCE, Origin, Outcome, Proposal, Refusal,
 };
 use hyperion_vault_core::time::Timestamp;
-use openraft::errors::{ClientWriteError, RaftError};
 use tokio::time::{sleep, timeout};
 
-use super::{LEADER_CALL_TIMEOUT, ProposeError, RETRY_PAUSE};
+use super::{LEADER_CALL_TIMEOUT, ProposalGroups, ProposeError, RETRY_PAUSE};
 use crate::consensus::{Consensus, Leadership};
 use crate::limits::{PROPOSAL_BYTES_MAX, PROPOSE_TIMEOUT};
 use crate::message::{ForwardedCommand, LeaderResponse, Rejection};
@@ -65,6 +64,7 @@ impl minicbor::encode::Write for ByteCount {
 
 pub(crate) struct Proposer {
     pub(crate) consensus: Consensus,
+    pub(crate) groups: ProposalGroups,
     pub(crate) state: StateHandle,
     pub(crate) pending: Arc<PendingProposals>,
     pub(crate) clock: Arc<ClusterClock>,
@@ -200,13 +200,7 @@ impl Proposer {
                 return WriteResult::Failed(ProposeError::DiskFull);
             }
         }
-        match self.consensus.raft.client_write(EncodedProposal(encoded.into())).await {
-            Ok(written) => WriteResult::Committed(written.log_id.index),
-            // Rejected before the append, because this node is not the leader.
-            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => WriteResult::NotLeader,
-            Err(RaftError::APIError(_)) => WriteResult::Unknown,
-            Err(RaftError::Fatal(_)) => WriteResult::Failed(ProposeError::Halted),
-        }
+        self.groups.write(EncodedProposal(encoded.into())).await
     }
 
     /// Admits a command on a nearly full disk if its changes fit into its part of the reserve.

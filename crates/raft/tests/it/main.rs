@@ -9,6 +9,7 @@ mod damage;
 mod data_dir;
 mod files;
 mod fixture;
+mod groups;
 mod growth;
 mod node;
 mod recording_disk;
