@@ -35,7 +35,7 @@ pub struct NodeConfig {
     pub feature_level: u32,
     /// Interval between checkpoints of the state file.
     pub checkpoint_interval: Duration,
-    /// A checkpoint also starts when unflushed changes reach this size.
+    /// A checkpoint also starts when unflushed changes reach this size. In a larger one, more changes share a page.
     pub checkpoint_bytes_max: usize,
     /// Entries between snapshots. A snapshot is postponed while the log is small relative to the state.
     pub snapshot_every_entries: u64,
@@ -94,7 +94,7 @@ impl NodeConfig {
             network: None,
             feature_level: FEATURE_LEVEL,
             checkpoint_interval: Duration::from_secs(5),
-            checkpoint_bytes_max: 8 * 1024 * 1024,
+            checkpoint_bytes_max: 16 * 1024 * 1024,
             snapshot_every_entries: 4_000,
             snapshot_every_bytes: 16 * 1024 * 1024,
             page_check_bytes_max: 64 * 1024 * 1024,

@@ -119,6 +119,8 @@ pub struct StorageStats {
     pub log_file_bytes: Gauge,
     /// Length of the state file, in bytes.
     pub state_file_bytes: Gauge,
+    /// Size of the applied changes that the state file does not have yet.
+    pub(crate) unflushed_bytes: Gauge,
     pub(crate) log_writes: Arc<Writes>,
     pub(crate) state_writes: Arc<Writes>,
     compaction: Mutex<CompactionStatus>,

@@ -12,7 +12,7 @@ use crate::types::{Entry, LogId, TypeConfig, Vote, entry_bytes};
 
 /// Flushed entries are cached up to this size, so applying them needs no disk read. Unflushed entries are never
 /// evicted.
-const TAIL_BYTES_MAX: usize = 8 * 1024 * 1024;
+const TAIL_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// Shared by the store, its readers and its writing thread. Each call is one short critical section.
 pub(super) struct LogMemory(Mutex<CachedLog>);

@@ -12,7 +12,7 @@ use crate::types::{Entry, LogId, Response};
 /// Controls automatic flushes to the state file.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct FlushPolicy {
-    /// A flush starts when unflushed changes reach this size. At twice this size, applying blocks.
+    /// A flush starts when unflushed changes reach this size. If the previous one is still running, applying blocks.
     pub(crate) changes_bytes_max: usize,
 }
 
@@ -21,7 +21,7 @@ const FLUSH_FILE_DIVISOR: u64 = 4;
 const FLUSH_BYTES_MIN: u64 = 4 * 1024 * 1024;
 const FLUSH_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// A flush is throttled until new changes reach [`FlushPolicy::changes_bytes_max`] divided by this.
-const URGENT_DIVISOR: usize = 4;
+const URGENT_DIVISOR: usize = 8;
 
 /// Estimates the free space that the next flush needs.
 pub(crate) fn flush_bytes_max(file_bytes: u64) -> u64 {
@@ -50,7 +50,7 @@ impl Applier {
 
     /// Whether unflushed changes have reached the memory limit.
     pub(super) fn is_full(&self) -> bool {
-        self.live.changes_bytes() >= self.policy.changes_bytes_max.saturating_mul(2)
+        self.live.changes_bytes() >= self.policy.changes_bytes_max
     }
 
     /// Flushes until the changes in memory are below the limit.
@@ -99,8 +99,7 @@ impl Applier {
             self.complete_flush(durable)?;
         }
         self.complete_checkpoints();
-        let is_due =
-            !self.checkpoints.is_empty() || self.live.changes_bytes() >= self.policy.changes_bytes_max;
+        let is_due = !self.checkpoints.is_empty() || self.is_full();
         if (is_due || self.flushes.has_upkeep()) && !self.flushes.is_running() {
             self.flushes.begin(self.live.begin_flush())?;
         }

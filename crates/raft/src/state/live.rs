@@ -83,6 +83,7 @@ impl LiveState {
         changed.iter().for_each(|row| before.index_change(row, revision));
         let bytes = self.changes.add(revision, changed);
         self.changes_bytes = self.changes_bytes.saturating_add(bytes);
+        self.stats.unflushed_bytes.set(self.stats.unflushed_bytes.get().saturating_add(bytes as u64));
         self.stats.batches_applied.increment();
         self.stats.entries_applied.add(entries.len() as u64);
         self.publish(applied, membership, Some(&before))?;
@@ -101,6 +102,7 @@ impl LiveState {
     /// Switches to the flushed file and drops the changes that it now contains.
     pub(super) fn complete_flush(&mut self, durable: DurableState) -> Result<(), Fault> {
         (self.durable, self.flushing) = (durable, None);
+        self.stats.unflushed_bytes.set(self.changes_bytes as u64);
         let view = self.view.load_full();
         self.publish(view.applied(), view.membership().clone(), Some(&view))
     }
@@ -111,6 +113,7 @@ impl LiveState {
         let membership = durable.membership.clone();
         (self.durable, self.flushing) = (durable, None);
         (self.changes, self.changes_bytes) = (Arc::default(), 0);
+        self.stats.unflushed_bytes.set(0);
         self.publish(applied, membership, None)
     }
 

@@ -24,6 +24,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const RETRIES_MAX: usize = 20;
 /// Estimated write amplification: a proposal goes to the log and the state, each with 100% overhead.
 const DISK_BYTES_PER_BYTE: u64 = 4;
+const STATE_BYTES_PER_BYTE: u64 = DISK_BYTES_PER_BYTE / 2;
 
 /// The space budget above the reserve. Proposals deduct from it, so a burst can't fill the disk between measurements.
 pub(crate) struct FreeSpace {
@@ -111,7 +112,9 @@ impl FreeSpace {
         self.unclaimed_bytes.store(usable, Ordering::Relaxed);
         let state_bytes = self.stats.state_file_bytes.get();
         let reserve = DISK_RESERVE_BYTES.saturating_add(flush_bytes_max(state_bytes));
-        self.left_bytes.store(usable.saturating_sub(reserve), Ordering::Relaxed);
+        // The measurement does not show these changes yet, and they can exceed the reserve.
+        let promised = self.stats.unflushed_bytes.get().saturating_mul(STATE_BYTES_PER_BYTE);
+        self.left_bytes.store(usable.saturating_sub(reserve).saturating_sub(promised), Ordering::Relaxed);
         let largest = (PROPOSAL_BYTES_MAX as u64).saturating_mul(DISK_BYTES_PER_BYTE);
         self.is_low.store(free.saturating_sub(reserve) < largest, Ordering::Relaxed);
         self.set_full(free, reserve);

@@ -180,6 +180,20 @@ async fn limits_write_burst_between_measurements() {
     node.shutdown().await.unwrap();
 }
 
+/// Changes stay in memory for seconds, and a measurement used to offer their space to further writes.
+#[tokio::test]
+async fn unflushed_changes_count_as_used_space() {
+    let disk = RecordingDisk::new();
+    let node = disk.start(NodeConfig { checkpoint_interval: Duration::from_secs(3_600), ..config() }).await;
+    for number in 0..6 {
+        node.propose(create(number, 1_000_000)).await.unwrap();
+    }
+    // This is 8 MiB above the reserve, which would do for the next proposal alone.
+    disk.set_free_bytes(44 << 20);
+    let is_refused = async || matches!(node.propose(create(0, 32)).await, Err(ProposeError::DiskFull));
+    until("the next measurement", async || is_refused().await.then_some(())).await;
+}
+
 #[tokio::test]
 async fn leadership_can_be_watched() {
     let directory = tempfile::tempdir().unwrap();
