@@ -34,7 +34,7 @@ pub const RENEWAL_CHECKS_SINCE: u32 = 10;
 /// The feature level from which an admin can choose a token's ID.
 pub(crate) const CHOSEN_IDS_SINCE: u32 = 15;
 
-/// A random identifier for a token, secret ID or one-time response. It is not a credential and may be logged.
+/// Identifies a token, secret ID or one-time response. It is not a credential and may be logged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
 pub struct Accessor(#[cbor(n(0), with = "minicbor::bytes")] [u8; 16]);
@@ -43,6 +43,12 @@ impl Accessor {
     #[must_use]
     pub const fn from_bytes(bytes: [u8; 16]) -> Accessor {
         Accessor(bytes)
+    }
+
+    /// Returns an accessor for a new token, which keeps 88 of the random bits.
+    #[must_use]
+    pub fn issued_at(now: Timestamp, random: [u8; 16]) -> Accessor {
+        Accessor(now.ordered_id(random))
     }
 
     #[must_use]
@@ -460,6 +466,13 @@ mod tests {
         assert!(!token().grant.is_too_large());
         let allowed_ips = Some(vec!["x".repeat(SERVICE_TOKEN_BYTES_MAX)]);
         assert!(TokenGrant { allowed_ips, ..token().grant }.is_too_large());
+    }
+
+    #[test]
+    fn accessors_of_new_tokens_sort_by_time() {
+        let issued = |ms, random| Accessor::issued_at(Timestamp::from_unix_ms(ms), [random; 16]);
+        assert_eq!(issued(0x1a1_0203_0405, 0xee).to_string(), format!("a102030405{}", "ee".repeat(11)));
+        assert!(issued(0x1ff, 0xff) < issued(0x200, 0));
     }
 
     #[test]

@@ -49,6 +49,17 @@ impl Timestamp {
     pub const fn since(self, earlier: Timestamp) -> Seconds {
         Seconds(self.ms_since(earlier).div_ceil(1_000))
     }
+
+    /// Replaces the first five bytes of a random ID with the low 40 bits of this time.
+    ///
+    /// Rows with such keys are stored side by side, so a flush writes one page for many of them, instead of one for
+    /// each. Nothing else may rely on the order: the bits wrap, and earlier releases made wholly random IDs.
+    #[must_use]
+    pub fn ordered_id<const BYTES: usize>(self, mut random: [u8; BYTES]) -> [u8; BYTES] {
+        let [_, _, _, time @ ..] = self.0.to_be_bytes();
+        random.iter_mut().zip(time).for_each(|(byte, of_time)| *byte = of_time);
+        random
+    }
 }
 
 /// A duration in whole seconds.

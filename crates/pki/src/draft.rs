@@ -65,7 +65,12 @@ impl<'a> Draft<'a> {
             not_after > not_before.max(store::now(host)),
             "not_after must be in the future, and follow not_before"
         );
-        let mut serial = Serial::random(host.entropy());
+        // Marking an unstored certificate's number leaves no room for the time.
+        let mut serial = if self.role.no_store {
+            Serial::random(host.entropy())
+        } else {
+            Serial::issued_at(host.now(), host.entropy())
+        };
         let key_identifier = key.identifier();
         let (issuer, signing_key, of_issuer) = match by {
             SignedBy::Itself(key, urls) => {

@@ -47,7 +47,9 @@ impl Collector<'_> {
             if self.is_known(*holder, &self.claimed_rights(group)?) {
                 continue;
             }
-            for accessor in only.iter().copied().chain(group.accessors().take_while(|_| only.is_none())) {
+            // The newest tokens are the most likely to be valid.
+            let others = group.accessors().rev().take_while(|_| only.is_none());
+            for accessor in only.iter().copied().chain(others) {
                 if examined == ROWS_MAX {
                     self.is_partial = true;
                     return Ok(());

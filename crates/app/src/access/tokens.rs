@@ -257,6 +257,7 @@ fn mark_and_encode(
 pub(crate) fn new_service_token(
     grants: &GrantVerifier,
     entropy: &dyn Entropy,
+    now: Timestamp,
 ) -> Result<(Zeroizing<String>, Accessor), AppError> {
     let mut token = Zeroizing::new([0; TOKEN_BYTES]);
     let mut accessor = [0; 16];
@@ -265,7 +266,7 @@ pub(crate) fn new_service_token(
     let (for_token, for_accessor) = random.split_at(TOKEN_BYTES);
     token.copy_from_slice(for_token);
     accessor.copy_from_slice(for_accessor);
-    Ok((mark_and_encode(grants, &mut token)?, Accessor::from_bytes(accessor)))
+    Ok((mark_and_encode(grants, &mut token)?, Accessor::issued_at(now, accessor)))
 }
 
 /// Generates a token: the prefix followed by 32 random bytes in base64url.

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_engine::EngineError;
 
 use super::asn1;
@@ -17,8 +18,15 @@ pub(crate) struct Serial(Vec<u8>);
 impl Serial {
     /// Returns a positive number of exactly 20 bytes.
     pub(crate) fn random(entropy: &dyn Entropy) -> Serial {
-        let mut bytes = [0; 20];
-        entropy.fill(&mut bytes);
+        Serial::positive(random_bytes(entropy))
+    }
+
+    /// Like [`Serial::random`], but keeps only 120 random bits, so that new certificates are stored side by side.
+    pub(crate) fn issued_at(now: Timestamp, entropy: &dyn Entropy) -> Serial {
+        Serial::positive(now.ordered_id(random_bytes(entropy)))
+    }
+
+    fn positive(mut bytes: [u8; 20]) -> Serial {
         bytes[0] = (bytes[0] & 0x3f) | 0x40;
         Serial(bytes.into())
     }
@@ -42,6 +50,12 @@ impl fmt::Display for Serial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&colon_hex(&self.0))
     }
+}
+
+fn random_bytes(entropy: &dyn Entropy) -> [u8; 20] {
+    let mut bytes = [0; 20];
+    entropy.fill(&mut bytes);
+    bytes
 }
 
 pub(crate) fn colon_hex(bytes: &[u8]) -> String {

@@ -244,6 +244,21 @@ async fn role_and_issuer_limit_the_lifetime() {
     mount.refuse("issue/any", long(), "expired at").await;
 }
 
+/// Certificates are stored by serial number, so a random one would change a page of its own.
+#[tokio::test]
+async fn serial_numbers_begin_with_the_time() {
+    let mount = Mount::with_root(json!({})).await;
+    let issue = async || text(&mount.issue(json!({})).await["serial_number"]).replace(':', "");
+    let first = issue().await;
+    let second = issue().await;
+    mount.advance(1).await;
+    let later = issue().await;
+    let time = |serial: &str| u64::from_str_radix(&serial[..10], 16).unwrap();
+    assert_eq!([time(&second), time(&later)], [time(&first), time(&first) + 1_000]);
+    assert_eq!(first.len(), 40);
+    assert_ne!(first, second);
+}
+
 #[tokio::test]
 async fn returns_bundles_and_der() {
     let mount = Mount::with_root(json!({})).await;

@@ -86,7 +86,7 @@ impl Logins {
             (verified.token, groups) = (token, Some(memberships));
         }
         let now = self.replica.now(&self.replica.view())?;
-        let (token, accessor) = new_service_token(&self.grants, &*self.entropy)?;
+        let (token, accessor) = new_service_token(&self.grants, &*self.entropy, now)?;
         let grant = grant(mounted, origin, (&verified, groups.as_ref()), (accessor, &token), now)?;
         let grant = match TokenType::of_login(mounted.mount(), &verified.token) {
             // A web UI session is always a service token.

@@ -265,7 +265,7 @@ impl ServiceTokens {
             allowed_ips: issuer.bound_cidrs(role),
             chosen_id: request.id.as_ref().map(ChosenId::digest),
             token_role: if let TokenKind::Role(name) = issuer.kind { Some(name.clone()) } else { None },
-            ..TokenGrant::new(Accessor::from_bytes(accessor), fingerprint, now, &limits)
+            ..TokenGrant::new(Accessor::issued_at(now, accessor), fingerprint, now, &limits)
         };
         Ok((grant, capped_warning(&limits, now)))
     }

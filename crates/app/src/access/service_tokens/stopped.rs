@@ -3,7 +3,7 @@
 use hyperion_vault_core::auth::{AuthName, TokenRole};
 use hyperion_vault_core::service_token::{Accessor, TokenGrant};
 use hyperion_vault_core::state::table::service_tokens;
-use hyperion_vault_core::state::token_index::{TokenGroups, TokenProfile};
+use hyperion_vault_core::state::token_index::{TokenGroup, TokenGroups, TokenProfile};
 
 use super::ServiceTokens;
 use super::renew::token_role_refusal;
@@ -62,8 +62,13 @@ async fn first_warning(
 }
 
 fn sample(groups: &TokenGroups, is_selected: &dyn Fn(&TokenProfile) -> bool) -> Vec<Accessor> {
-    let selected = groups.with_descendants(is_selected);
-    selected.flat_map(|group| group.accessors().take(TOKENS_PER_PROFILE_MAX)).take(TOKENS_MAX).collect()
+    groups.with_descendants(is_selected).flat_map(of_all_ages).take(TOKENS_MAX).collect()
+}
+
+/// Begins with the newest token, which is the most likely to be live.
+fn of_all_ages(group: &TokenGroup) -> impl Iterator<Item = Accessor> {
+    let step = group.accessors().len().div_ceil(TOKENS_PER_PROFILE_MAX).max(1);
+    group.accessors().rev().step_by(step)
 }
 
 impl ServiceTokens {

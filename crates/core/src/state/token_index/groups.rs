@@ -21,7 +21,8 @@ pub struct TokenGroup {
 }
 
 impl TokenGroup {
-    pub fn accessors(&self) -> impl Iterator<Item = Accessor> {
+    /// Mostly in order of issue, so the first few are no sample of the rest.
+    pub fn accessors(&self) -> impl DoubleEndedIterator<Item = Accessor> + ExactSizeIterator {
         self.members.iter().copied()
     }
 
