@@ -7,8 +7,8 @@ use serde_json::{Map, Value, json};
 
 use crate::load::{Load, Numbers};
 use crate::peers::{Peer, Product};
-use crate::rounds::{Case, Row};
-use crate::servers::{Environment, Tls, Vault};
+use crate::rounds::{Case, Node, Row, Work};
+use crate::servers::{Environment, Server, Tls, Vault};
 use crate::vault_api::{Rule, VaultApi};
 
 pub(crate) const VAULT: &str = "hyperion-vault";
@@ -38,6 +38,8 @@ pub(crate) struct Subject {
     /// Has a token from a login.
     pub(crate) app: VaultApi,
     pub(crate) pids: Vec<u32>,
+    /// Empty for a peer.
+    nodes: Vec<Node>,
     token_headers: Vec<String>,
 }
 
@@ -103,7 +105,7 @@ impl Subject {
         let log_in = async |number: u32| anonymous.log_in(&credentials(number % ROLES)).await;
         let logins = stream::iter(0..TOKENS).map(&log_in).buffer_unordered(SETUP_CONCURRENCY);
         let token_headers = logins.map_ok(|app| app.token_header()).try_collect().await?;
-        let subject = Subject { name, admin, app: log_in(0).await?, pids, token_headers };
+        let subject = Subject { name, admin, app: log_in(0).await?, pids, nodes: Vec::new(), token_headers };
         subject.fill(FOLDER, SECRETS).await?;
         Ok(subject)
     }
@@ -123,7 +125,9 @@ impl Subject {
     }
 
     pub(crate) fn case(&self, work: &str, load: Load) -> Case {
-        Case { name: self.label(work), ..Case::new(work, load, self.pids.clone()) }
+        let pids = self.pids.clone();
+        let nodes = self.nodes.clone();
+        Case { name: self.label(work), work: Work::Requests { load, background: None, pids, nodes } }
     }
 
     pub(crate) fn label(&self, what: &str) -> String {
@@ -146,7 +150,9 @@ async fn start_vault(
     settings.push(("VAULT_ALLOWED_IPS", "127.0.0.0/8".to_owned()));
     let vault = Vault::start(environment, nodes, &settings).await?;
     let subject = Subject::prepare(name, vault.api().await?, vault.pids()?).await?;
-    Ok((subject, vault))
+    let node = |server: &Server| Ok(Node { api: subject.admin.at(&server.address), pid: server.pid()? });
+    let nodes = vault.nodes.iter().map(node).collect::<anyhow::Result<_>>()?;
+    Ok((Subject { nodes, ..subject }, vault))
 }
 
 async fn write_policies(admin: &VaultApi) -> anyhow::Result<()> {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use serde::Serialize;
 
 use crate::aim::Verdict;
-use crate::rounds::Row;
+use crate::rounds::{NodeCost, Row, median};
 
 /// The results of one part of the benchmark.
 #[derive(Debug, Serialize)]
@@ -78,8 +78,31 @@ fn print(part: &Part) -> std::io::Result<()> {
         ];
         writeln!(out, "{:<44}{}", row.name, metrics.map(|metric| format!("{metric:>12.0}")).concat())?;
     }
+    print_node_costs(&part.rows, &mut out)?;
     for Measurement { what, value, unit } in &part.facts {
         writeln!(out, "{what:<64}{value:>9.2}  {unit}")?;
     }
     part.aims.iter().try_for_each(|aim| writeln!(out, "{aim}"))
+}
+
+fn print_node_costs(rows: &[Row], out: &mut impl Write) -> std::io::Result<()> {
+    if rows.iter().flat_map(|row| &row.rounds).any(|round| round.leader.is_some()) {
+        let columns = ["CPU µs", "written B", "entries/sync"].map(|column| format!("{column:>14}")).concat();
+        writeln!(out, "\n{:<54}{columns}", "For each request, by node")?;
+    }
+    for row in rows {
+        let leader = Vec::from_iter(row.rounds.iter().filter_map(|round| round.leader));
+        let follower = Vec::from_iter(row.rounds.iter().filter_map(|round| round.follower));
+        for (role, costs) in [("leader", leader), ("follower", follower)] {
+            if !costs.is_empty() {
+                let of = |metric: fn(&NodeCost) -> f64| median(costs.iter().map(metric).collect());
+                let cpu_us = of(|cost| cost.cpu_us);
+                let bytes = of(|cost| cost.written_bytes);
+                let entries = of(|cost| cost.entries_per_sync);
+                let name = format!("{}, {role}", row.name);
+                writeln!(out, "{name:<54}{cpu_us:>14.0}{bytes:>14.0}{entries:>14.1}")?;
+            }
+        }
+    }
+    Ok(())
 }

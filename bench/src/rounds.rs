@@ -1,11 +1,14 @@
 //! Runs benchmark cases in interleaved rounds.
 
+mod nodes;
+
 use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
 use serde::Serialize;
 use tokio::time::Instant;
 
+pub(crate) use self::nodes::{Node, NodeCost};
 use crate::clients::Clients;
 use crate::disk;
 use crate::load::{Load, LoadStats};
@@ -37,6 +40,8 @@ pub(crate) enum Work {
         background: Option<Box<Load>>,
         /// Processes whose CPU time and disk writes are counted.
         pids: Vec<u32>,
+        /// Nodes whose costs are also reported separately.
+        nodes: Vec<Node>,
     },
 }
 
@@ -51,6 +56,8 @@ pub(crate) struct Metrics {
     pub(crate) cpu_us: f64,
     /// Bytes written to disk per request.
     pub(crate) written_bytes: f64,
+    pub(crate) leader: Option<NodeCost>,
+    pub(crate) follower: Option<NodeCost>,
 }
 
 #[derive(Debug, Serialize)]
@@ -116,7 +123,7 @@ impl Case {
     /// Creates a case named after the workload and the connection count.
     pub(crate) fn new(work: &str, load: Load, pids: Vec<u32>) -> Case {
         let name = format!("{work}, {}", load.connections);
-        Case { name, work: Work::Requests { load, background: None, pids } }
+        Case { name, work: Work::Requests { load, background: None, pids, nodes: Vec::new() } }
     }
 
     pub(crate) fn clients(name: String, clients: Clients, pids: Vec<u32>) -> Case {
@@ -126,8 +133,8 @@ impl Case {
     /// Adds a concurrent background load.
     pub(crate) fn with_background(self, other: Load) -> Case {
         let work = match self.work {
-            Work::Requests { load, pids, .. } => {
-                Work::Requests { load, background: Some(Box::new(other)), pids }
+            Work::Requests { load, pids, nodes, .. } => {
+                Work::Requests { load, background: Some(Box::new(other)), pids, nodes }
             }
             work @ (Work::Disk(_) | Work::Clients { .. }) => work,
         };
@@ -149,8 +156,9 @@ impl Case {
                 let metrics = Metrics::of(&times, start.elapsed().as_secs_f64());
                 Ok(metrics.with_usage(before, Usage::read(pids)?, times.len() as f64))
             }
-            Work::Requests { load, background, pids } => {
+            Work::Requests { load, background, pids, nodes } => {
                 let load = load.for_round(&self.name, round);
+                let nodes_before = nodes::totals(nodes).await?;
                 let before = Usage::read(pids)?;
                 let other = async {
                     if let Some(background) = background {
@@ -159,11 +167,12 @@ impl Case {
                     anyhow::Ok(())
                 };
                 let (stats, ()) = futures::future::try_join(load.run(script, seconds), other).await?;
-                let after = Usage::read(pids)?;
                 let requests = stats.requests as f64;
                 // Otherwise the next case, which may measure another server, would pay for the remaining work.
                 wait_until_idle(pids).await?;
-                Ok(Metrics::from(stats).with_usage(before, after, requests))
+                let metrics = Metrics::from(stats).with_usage(before, Usage::read(pids)?, requests);
+                let [leader, follower] = nodes::costs(&nodes_before, &nodes::totals(nodes).await?, requests);
+                Ok(Metrics { leader, follower, ..metrics })
             }
         }
     }

@@ -58,6 +58,10 @@ impl VaultApi {
         self.send(Method::GET, path, String::new()).await.map(drop)
     }
 
+    pub(crate) async fn check_health(&self) -> anyhow::Result<()> {
+        send_json(self.http.get(format!("{}/healthz", self.address)), String::new()).await.map(drop)
+    }
+
     /// Like [`VaultApi::read`], but never holds the whole response.
     pub(crate) async fn download(&self, path: &str) -> anyhow::Result<()> {
         let mut response = self.request(Method::GET, path).send().await?.error_for_status()?;

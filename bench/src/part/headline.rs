@@ -7,8 +7,8 @@ use anyhow::{Context, ensure};
 
 use crate::aim::{Verdict, per_second};
 use crate::chart::{Bar, Chart, Group};
-use crate::comparison::{Comparison, Results, THREE_NODE_UPDATE};
-use crate::deployment::{Deployment, FOLDER, Subject, secret};
+use crate::comparison::{Comparison, DIST, Results, THREE_NODE_UPDATE, ratios};
+use crate::deployment::{Deployment, FOLDER, Subject, VAULT, secret};
 use crate::failover::Writer;
 use crate::load::Load;
 use crate::report::{Measurement, Part};
@@ -24,16 +24,16 @@ const FAILOVER_ROUNDS: usize = 7;
 
 /// A workload, the title of its bars, and the goal as a multiple of the faster peer.
 const GOALS: [(&str, &str, f64); 7] = [
-    ("read", "KV read", 15.0),
-    ("update", "KV update", 10.0),
+    ("read", "KV read", 20.0),
+    ("update", "KV update", 12.0),
     ("list", "List a folder of 100", 15.0),
     ("encrypt", "Transit encrypt", 12.0),
-    ("login", "AppRole login", 10.0),
+    ("login", "AppRole login", 12.0),
     ("sign", "Sign and store a P-256 certificate", 8.0),
-    (THREE_NODE_UPDATE, "KV update, three nodes", 6.0),
+    (THREE_NODE_UPDATE, "KV update, three nodes", 7.0),
 ];
 
-/// Also draws the results to `chart`. Other builds of the vault appear in neither the goals nor the chart.
+/// Also draws the results to `chart`. The goals apply to the current build and to the packages' build, but only the former is drawn.
 pub(crate) async fn run(comparison: &Comparison<'_>, chart: &Path) -> anyhow::Result<Part> {
     ensure!(!comparison.peers.is_empty(), "pass --openbao, --hashicorp-vault or both");
     let home = comparison.environment.home()?;
@@ -50,6 +50,9 @@ pub(crate) async fn run(comparison: &Comparison<'_>, chart: &Path) -> anyhow::Re
         let (own, peers) = bars.split_first().context("no server was measured")?;
         let ratio = own.value / peers.iter().map(|bar| bar.value).fold(0.0, f64::max);
         aims.push(Verdict::at_least(&format!("{work} / the faster peer"), ratio, goal));
+        if let Some((_, gain)) = ratios(&rows, DIST, VAULT).into_iter().find(|(name, _)| *name == work) {
+            aims.push(Verdict::at_least(&format!("{DIST}: {work} / the faster peer"), ratio * gain, goal));
+        }
         groups.push(Group { title, bars });
     }
     aims.push(failover);

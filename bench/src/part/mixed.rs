@@ -22,6 +22,8 @@ use crate::report::Part;
 use crate::rounds::Schedule;
 use crate::servers::{Environment, Tls, Vault};
 
+/// The quiet traffic, with `/healthz` in place of each read. At this rate, most of the time is that of waking threads.
+const FLOOR: &str = "of /healthz";
 const QUIET: &str = "quiet";
 const BACKUP: &str = "backups";
 const EXPIRY: &str = "token expiry";
@@ -33,6 +35,7 @@ const EXPIRING_TOKENS_PER_PERCENT: u32 = 300;
 const ROUND_FACTOR: u32 = 2;
 
 const P99_TO_PEER_MAX: f64 = 0.2;
+const P99_TO_FLOOR_MAX: f64 = 2.0;
 const P99_TO_QUIET_MAX: f64 = 3.0;
 const MEMORY_TO_OPENBAO_MAX: f64 = 0.5;
 
@@ -55,6 +58,7 @@ pub(crate) async fn run(
     let mut aims = vec![
         Verdict::at_most("failed requests", own.failures(), 0.0),
         Verdict::at_least("expired tokens that were removed", removed_tokens, plan.expiring_tokens().into()),
+        Verdict::at_most("p99 of reads, quiet / /healthz", own.p99(QUIET) / own.p99(FLOOR), P99_TO_FLOOR_MAX),
     ];
     for phase in [BACKUP, EXPIRY, OFFBOARDING, SEARCH] {
         let what = format!("p99 of reads, {phase} / {QUIET}");
@@ -66,7 +70,7 @@ pub(crate) async fn run(
             aims.push(Verdict::at_most("peak anonymous memory / OpenBao", ratio, MEMORY_TO_OPENBAO_MAX));
         }
     }
-    for phase in [QUIET, BACKUP, EXPIRY] {
+    for phase in [BACKUP, EXPIRY] {
         let fastest = peers.iter().map(|peer| peer.p99(phase)).fold(f64::INFINITY, f64::min);
         let what = format!("p99 of reads, {phase} / the faster peer");
         aims.push(Verdict::at_most(&what, own.p99(phase) / fastest, P99_TO_PEER_MAX));
@@ -107,6 +111,7 @@ impl Plan<'_> {
             Ok(())
         };
         for _ in 0..self.schedule.rounds {
+            subject.measure(FLOOR, 1).await?;
             subject.measure_quiet_and_backups().await?;
             for (phase, command) in [
                 (OFFBOARDING, "user offboard @ --yes"),

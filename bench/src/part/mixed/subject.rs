@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures::future::try_join;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::traffic::Traffic;
-use super::{BACKUP, EXPIRY, QUIET};
+use super::traffic::{Read, Traffic};
+use super::{BACKUP, EXPIRY, FLOOR, QUIET};
 use crate::aim::p99_us;
 use crate::company::{Company, Host};
 use crate::process::{IDLE, MIB, anonymous_bytes, wait_until_idle};
@@ -43,7 +43,7 @@ impl Subject {
     ) -> anyhow::Result<Subject> {
         let traffic = Traffic::new(Company::create(&admin, host, percent).await?);
         sleep(IDLE).await;
-        traffic.run(schedule.seconds).await?;
+        traffic.run(schedule.seconds, Read::Secret).await?;
         Ok(Subject { admin, traffic, name, pid, schedule, phases: BTreeMap::new() })
     }
 
@@ -80,10 +80,11 @@ impl Subject {
         self.measure(EXPIRY, self.schedule.rounds).await
     }
 
-    async fn measure(&mut self, phase: &'static str, rounds: u32) -> anyhow::Result<()> {
+    pub(super) async fn measure(&mut self, phase: &'static str, rounds: u32) -> anyhow::Result<()> {
         let seconds = self.schedule.seconds;
+        let read = if phase == FLOOR { Read::Health } else { Read::Secret };
         let (mut times_us, peak_bytes) =
-            with_peak_memory(self.pid, self.traffic.run(rounds * seconds)).await?;
+            with_peak_memory(self.pid, self.traffic.run(rounds * seconds, read)).await?;
         let phase = self.phase(phase);
         phase.peak_bytes = phase.peak_bytes.max(peak_bytes);
         let reads_per_round = times_us.len() / rounds as usize;

@@ -30,6 +30,13 @@ enum Kind {
     Login,
 }
 
+/// What the reads ask for.
+#[derive(Clone, Copy)]
+pub(super) enum Read {
+    Secret,
+    Health,
+}
+
 pub(super) struct Traffic {
     pub(super) company: Arc<Company>,
     /// Continues across runs, so that each uses other tokens and secrets.
@@ -43,7 +50,7 @@ impl Traffic {
     }
 
     /// Returns the times of the reads in microseconds, in the order of their starts. A failed one is infinitely slow.
-    pub(super) async fn run(&self, seconds: u32) -> anyhow::Result<Vec<f64>> {
+    pub(super) async fn run(&self, seconds: u32, read: Read) -> anyhow::Result<Vec<f64>> {
         let per_second = CYCLES_PER_SECOND * u32::try_from(CYCLE.len())?;
         let count = seconds * per_second;
         let first = self.sent.fetch_add(count as usize, Ordering::Relaxed);
@@ -62,7 +69,7 @@ impl Traffic {
                 let company = Arc::clone(&company);
                 let failures = Arc::clone(&failures);
                 requests.push(tokio::spawn(async move {
-                    let has_failed = send(&company, kind, first + turn as usize).await.is_err();
+                    let has_failed = send(&company, kind, read, first + turn as usize).await.is_err();
                     failures.fetch_add(has_failed.into(), Ordering::Relaxed);
                     let time_us =
                         if has_failed { f64::INFINITY } else { planned.elapsed().as_secs_f64() * 1e6 };
@@ -75,10 +82,13 @@ impl Traffic {
     }
 }
 
-async fn send(company: &Company, kind: Kind, number: usize) -> anyhow::Result<()> {
+async fn send(company: &Company, kind: Kind, read: Read, number: usize) -> anyhow::Result<()> {
     let machine = company.machine(number)?;
     match kind {
-        Kind::Read => machine.api.read(&machine.secret).await,
+        Kind::Read => match read {
+            Read::Secret => machine.api.read(&machine.secret).await,
+            Read::Health => machine.api.check_health().await,
+        },
         Kind::Update => {
             let value = json!({"data": {"ACCOUNT": number.to_string(), "API_KEY": VALUE}});
             machine.api.post(&machine.secret, &value).await.map(drop)
