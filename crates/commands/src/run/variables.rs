@@ -55,8 +55,8 @@ fn check_value(value: &Value) -> anyhow::Result<()> {
     if value.selector == Selector::ProjectFile && is_restricted(name, std::str::from_utf8(&value.bytes).ok())
     {
         bail!(
-            "a project file cannot set {}, because that variable can run code or redirect a token; to allow it, \
-             add --project FILE --env {name}=SECRET#FIELD",
+            "only the command line can set {}, because that variable can run code or redirect a token; to allow it, \
+             add --env {name}=SECRET#FIELD",
             value.describe()
         );
     }

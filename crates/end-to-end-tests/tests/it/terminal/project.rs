@@ -75,12 +75,11 @@ async fn cannot_set_variables_that_load_code() {
         expect_code(
             &cli(&vault, "run -- true"),
             1,
-            &format!("a project file cannot set {variable} (from app"),
+            &format!("only the command line can set {variable} (from app"),
         );
     }
-    let allowed =
-        format!("run --project {FILE} --env NODE_OPTIONS=app#NODE_OPTIONS -- printenv NODE_OPTIONS");
-    assert_eq!(stdout(cli(&vault, &allowed)), "--require=./a.js\n");
+    let allowed = "run --env NODE_OPTIONS=app#NODE_OPTIONS -- printenv NODE_OPTIONS";
+    assert_eq!(stdout(cli(&vault, allowed)), "--require=./a.js\n");
 
     create(&vault, "harmless", json!({"NODE_OPTIONS": "--max-old-space-size=4096"})).await;
     fs::write(vault.home().join(FILE), "layers = ['harmless']").unwrap();

@@ -79,5 +79,5 @@ async fn project_file_selects_files() {
         expect_code(&cli(&vault, line), 1, "an export would lack A");
     }
     fs::write(&project, "[files]\nLD_PRELOAD = 'a'").unwrap();
-    expect_code(&cli(&vault, "run -- true"), 1, "a project file cannot set LD_PRELOAD");
+    expect_code(&cli(&vault, "run -- true"), 1, "only the command line can set LD_PRELOAD");
 }
