@@ -131,7 +131,8 @@ impl StorageBackend for CountedBackend {
             }
             DatabaseFile::State => {
                 self.stats.state_syncs.increment();
-                self.inner.sync_data()
+                // The kernel reports a lost write only once, and redb ignores the errors of some writes.
+                self.gate.all_or_nothing(|| self.inner.sync_data())
             }
         }
     }

@@ -5,8 +5,10 @@
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::thread::{self, ThreadId};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::OpenFile;
@@ -24,12 +26,20 @@ const PAUSE: Duration = Duration::from_micros(100);
 pub(crate) struct WriteThrottle {
     unsynced_bytes: AtomicUsize,
     is_urgent: AtomicBool,
+    /// The only thread that syncs, if one has claimed the file.
+    writer: Mutex<Option<ThreadId>>,
 }
 
 impl WriteThrottle {
     /// Relaxes the throttle while callers are waiting for the file, or soon will be.
     pub(crate) fn set_urgent(&self, is_urgent: bool) {
         self.is_urgent.store(is_urgent, Ordering::Relaxed);
+    }
+
+    /// Leaves all syncs to the calling thread. redb lets a reader write committed pages to make room in its cache, and a
+    /// request must not wait for a sync.
+    pub(crate) fn claim(&self) {
+        *self.writer.lock() = Some(thread::current().id());
     }
 
     fn is_urgent(&self) -> bool {
@@ -40,7 +50,7 @@ impl WriteThrottle {
     pub(crate) fn record_write(&self, bytes: usize, sync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         let unsynced = self.unsynced_bytes.fetch_add(bytes, Ordering::Relaxed).saturating_add(bytes);
         let unsynced_max = if self.is_urgent() { URGENT_UNSYNCED_BYTES_MAX } else { UNSYNCED_BYTES_MAX };
-        if unsynced < unsynced_max {
+        if unsynced < unsynced_max || self.writer.lock().is_some_and(|id| id != thread::current().id()) {
             return Ok(());
         }
         self.unsynced_bytes.store(0, Ordering::Relaxed);
@@ -63,7 +73,7 @@ impl CpuThrottle<'_> {
     #[expect(clippy::disallowed_methods, reason = "deliberately pauses a dedicated thread")]
     pub(crate) fn pause_if_due(&mut self) {
         if !self.throttle.is_urgent() && self.running_since.elapsed() >= WORK_MAX {
-            std::thread::sleep(PAUSE);
+            thread::sleep(PAUSE);
             self.running_since = Instant::now();
         }
     }

@@ -16,7 +16,7 @@ const ELECTION_TIMEOUT_MAX_MS: u64 = LEADER_LEASE_MS;
 /// openraft's default of 200 ms is too short to install a large snapshot.
 const INSTALL_SNAPSHOT_TIMEOUT_MS: u64 = 60_000;
 /// Capacity of openraft's request queue, in which a group of proposals counts once. Callers wait when it is full.
-const WAITING_REQUESTS_MAX: u64 = 512;
+const WAITING_REQUESTS_MAX: u64 = 128;
 /// Maximum entries per append to the local log.
 const APPEND_ENTRIES_MAX: u64 = 1_024;
 

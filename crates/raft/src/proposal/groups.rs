@@ -22,7 +22,7 @@ const GROUP_ENTRIES_MAX: usize = 32;
 /// Nor does a group wait longer than this after the previous one began.
 const GROUP_SPACING: Duration = Duration::from_millis(2);
 /// Capacity of the queue. Callers wait when it is full.
-const WAITING_PROPOSALS_MAX: usize = 4_096;
+const WAITING_PROPOSALS_MAX: usize = 256;
 
 struct Waiting {
     proposal: EncodedProposal,

@@ -114,9 +114,10 @@ impl FreeSpace {
         let reserve = DISK_RESERVE_BYTES.saturating_add(flush_bytes_max(state_bytes));
         // The measurement does not show these changes yet, and they can exceed the reserve.
         let promised = self.stats.unflushed_bytes.get().saturating_mul(STATE_BYTES_PER_BYTE);
-        self.left_bytes.store(usable.saturating_sub(reserve).saturating_sub(promised), Ordering::Relaxed);
+        let needed = reserve.saturating_add(promised);
+        self.left_bytes.store(usable.saturating_sub(needed), Ordering::Relaxed);
         let largest = (PROPOSAL_BYTES_MAX as u64).saturating_mul(DISK_BYTES_PER_BYTE);
-        self.is_low.store(free.saturating_sub(reserve) < largest, Ordering::Relaxed);
+        self.is_low.store(free.saturating_sub(needed) < largest, Ordering::Relaxed);
         self.set_full(free, reserve);
     }
 

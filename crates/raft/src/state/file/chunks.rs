@@ -24,6 +24,7 @@ pub(super) struct Chunks<'a> {
 
 impl<'a> Chunks<'a> {
     pub(super) fn new(database: &'a Database, throttle: &'a WriteThrottle) -> Chunks<'a> {
+        throttle.claim();
         let throttle = CpuThrottle::new(throttle);
         Chunks { database, throttle, removed: Vec::new(), written: Vec::new(), bytes: 0 }
     }

@@ -135,3 +135,37 @@ fn panic_between_chunks_keeps_none() {
     drop(file);
     assert_eq!(whole_flush_on(&disk), 1);
 }
+
+/// Readers write committed pages back, and redb ignores their errors. One that also synced would hide a lost write.
+#[test]
+fn reader_between_chunks_never_syncs() {
+    let disk = disk_after_first_flush();
+    let mut file = open(&disk);
+    let view = file.durable().clone();
+    let stats = Arc::clone(&file.stats);
+    let read_all = || (0..ROWS).for_each(|number| drop(view.table.get(&number.to_be_bytes()).unwrap()));
+    let flushed = file.persist(log_id(2), StoredMembership::default(), |chunks| {
+        (0..ROWS).try_for_each(|number| chunks.add(&number.to_be_bytes(), Some(&[2; 900])))?;
+        disk.take_writes();
+        let syncs = stats.state_syncs.get();
+        std::thread::scope(|scope| drop(scope.spawn(read_all)));
+        assert!(disk.take_writes().len() > 64, "the reader wrote too little for a sync to be due");
+        assert_eq!(stats.state_syncs.get(), syncs);
+        Ok(())
+    });
+    flushed.unwrap();
+    drop(file);
+    assert_eq!(whole_flush_on(&disk), 2);
+}
+
+#[test]
+fn failed_sync_is_never_retried() {
+    use redb::StorageBackend;
+
+    let disk = CrashingDisk::default();
+    let storage = open_storage(&disk, DatabaseFile::State, &Arc::default()).unwrap();
+    disk.fail_after(0);
+    assert!(storage.sync_data().unwrap_err().to_string().contains("the process was killed"));
+    disk.fail_after(u64::MAX);
+    assert!(storage.sync_data().unwrap_err().to_string().contains("was not completed"));
+}
