@@ -170,6 +170,7 @@ impl Case {
                 let requests = stats.requests as f64;
                 // Otherwise the next case, which may measure another server, would pay for the remaining work.
                 wait_until_idle(pids).await?;
+                nodes::wait_for_flush(nodes, &nodes_before, requests).await?;
                 let metrics = Metrics::from(stats).with_usage(before, Usage::read(pids)?, requests);
                 let [leader, follower] = nodes::costs(&nodes_before, &nodes::totals(nodes).await?, requests);
                 Ok(Metrics { leader, follower, ..metrics })

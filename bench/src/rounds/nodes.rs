@@ -1,10 +1,17 @@
 //! What a request costs the leader, and what it costs a follower.
 
+use std::time::Duration;
+
 use futures::future::try_join_all;
 use serde::Serialize;
+use tokio::time::{Instant, sleep};
 
 use crate::process::Usage;
 use crate::vault_api::VaultApi;
+
+/// Longer than the interval between flushes. There is none if the last one left nothing over.
+const FLUSH_WAIT_MAX: Duration = Duration::from_secs(6);
+const FLUSH_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A running node of the vault.
 #[derive(Clone)]
@@ -18,6 +25,7 @@ pub(super) struct Totals {
     is_leader: bool,
     entries: f64,
     log_syncs: f64,
+    flushes: f64,
     usage: Usage,
 }
 
@@ -30,11 +38,16 @@ pub(crate) struct NodeCost {
 }
 
 impl Node {
+    async fn flushes(&self) -> anyhow::Result<f64> {
+        self.api.metric("hyperion_vault_state_checkpoints_total").await
+    }
+
     async fn totals(&self) -> anyhow::Result<Totals> {
         Ok(Totals {
             is_leader: self.api.metric("hyperion_vault_raft_is_leader").await? > 0.0,
             entries: self.api.metric("hyperion_vault_raft_entries_applied_total").await?,
             log_syncs: self.api.metric("hyperion_vault_raft_log_syncs_total").await?,
+            flushes: self.flushes().await?,
             usage: Usage::read(&[self.pid])?,
         })
     }
@@ -42,6 +55,18 @@ impl Node {
 
 pub(super) async fn totals(nodes: &[Node]) -> anyhow::Result<Vec<Totals>> {
     try_join_all(nodes.iter().map(Node::totals)).await
+}
+
+/// After a load of writes, waits for the periodic flush that stores the last of them. The nodes must be idle.
+pub(super) async fn wait_for_flush(nodes: &[Node], before: &[Totals], requests: f64) -> anyhow::Result<()> {
+    let deadline = Instant::now() + FLUSH_WAIT_MAX;
+    for ((node, before), idle) in nodes.iter().zip(before).zip(totals(nodes).await?) {
+        let were_writes = idle.entries - before.entries >= requests / 2.0;
+        while were_writes && node.flushes().await? <= idle.flushes && Instant::now() < deadline {
+            sleep(FLUSH_POLL_INTERVAL).await;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the costs of the leader and of the first follower, if there are such nodes.
