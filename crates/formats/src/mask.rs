@@ -4,10 +4,13 @@
 //! always passed on.
 
 mod forms;
+mod heads;
 mod patterns;
 mod scan;
 #[cfg(test)]
 mod tests;
+
+use std::ops::Range;
 
 use zeroize::Zeroizing;
 
@@ -42,24 +45,30 @@ pub struct Masker {
 impl Masker {
     /// Returns the output that is certain. The patterns may differ from call to call.
     pub fn push(&mut self, patterns: &Patterns, output: &[u8]) -> Vec<u8> {
-        let mut text = Zeroizing::new([self.unfinished.as_slice(), output].concat());
-        text.retain(|byte| !is_line_break(*byte));
+        let mut text = Zeroizing::new(Vec::with_capacity(self.unfinished.len() + output.len()));
+        text.extend_from_slice(&self.unfinished);
+        lines(output).for_each(|line| text.extend_from_slice(output.get(line).unwrap_or_default()));
         self.withheld = Zeroizing::new([self.withheld.as_slice(), output].concat());
         self.is_secret.resize(self.withheld.len(), false);
         let (matched, unfinished_bytes) = patterns.search(&text);
-        let mut certain = self.withheld.len();
-        // Without its line breaks, the withheld output is the end of the text.
-        let bytes = self.withheld.iter().zip(&mut self.is_secret).enumerate().rev();
-        let bytes = bytes.filter(|(_, (byte, _))| !is_line_break(**byte));
-        let matches = matched.into_iter().rev().enumerate();
-        for ((index, (_, is_secret)), (from_end, is_matched)) in bytes.zip(matches) {
-            *is_secret |= is_matched;
-            if from_end < unfinished_bytes && !*is_secret {
-                certain = index;
-            }
-        }
+        self.mark(&matched);
+        let bytes = self.withheld.iter().zip(&self.is_secret).enumerate().rev();
+        let unfinished = bytes.filter(|(_, (byte, _))| !is_line_break(**byte)).take(unfinished_bytes);
+        let uncertain = unfinished.filter(|(_, (_, is_secret))| !**is_secret).map(|(index, _)| index);
+        let certain = uncertain.min().unwrap_or(self.withheld.len());
         self.unfinished = Zeroizing::new(text.split_at(text.len() - unfinished_bytes).1.to_vec());
         self.take(certain)
+    }
+
+    /// Without its line breaks, the withheld output is the end of the text that `matched` describes.
+    fn mark(&mut self, matched: &[bool]) {
+        let bytes = lines(&self.withheld).map(|line| line.len()).sum();
+        let mut matched = matched.split_at(matched.len().saturating_sub(bytes)).1;
+        for line in lines(&self.withheld) {
+            let own = matched.split_off(..line.len()).unwrap_or_default();
+            let marks = self.is_secret.get_mut(line).unwrap_or_default();
+            marks.iter_mut().zip(own).for_each(|(is_secret, is_matched)| *is_secret |= is_matched);
+        }
     }
 
     #[must_use]
@@ -84,17 +93,28 @@ impl Masker {
 
     fn take(&mut self, count: usize) -> Vec<u8> {
         let mut shown = Vec::with_capacity(count);
-        for (byte, is_secret) in self.withheld.drain(..count).zip(self.is_secret.drain(..count)) {
-            match (is_secret, self.ends_in_mask) {
-                (false, _) => shown.push(byte),
-                (true, false) => shown.extend_from_slice(MASK),
-                (true, true) => {}
+        let mut rest = self.withheld.as_slice();
+        for run in self.is_secret.split_at(count).0.chunk_by(|left, right| left == right) {
+            let bytes = rest.split_off(..run.len()).unwrap_or_default();
+            let is_secret = run.first() == Some(&true);
+            if !is_secret {
+                shown.extend_from_slice(bytes);
+            } else if !self.ends_in_mask {
+                shown.extend_from_slice(MASK);
             }
             self.ends_in_mask = is_secret;
             self.has_masked |= is_secret;
         }
+        self.withheld.drain(..count);
+        self.is_secret.drain(..count);
         shown
     }
+}
+
+/// Returns the parts of the output between its line breaks.
+fn lines(output: &[u8]) -> impl Iterator<Item = Range<usize>> {
+    let ends = memchr::memchr2_iter(b'\n', b'\r', output).chain([output.len()]);
+    ends.scan(0, |start, end| Some(std::mem::replace(start, end + 1)..end))
 }
 
 fn is_line_break(byte: u8) -> bool {

@@ -1,22 +1,20 @@
 //! Finds values in all their forms, without storing those forms.
 //!
 //! The forms of a value are up to 80 times its size, and an automaton needs about 50 bytes for each byte of a pattern. So
-//! the automaton has only the first bytes of each form, and a fingerprint confirms the rest. Two texts with the same
+//! a filter finds only the first bytes of each form, and a fingerprint confirms the rest. Two texts with the same
 //! fingerprint would only mask too much.
 
 use std::collections::BTreeSet;
 use std::hash::BuildHasher;
 
-use aho_corasick::{AhoCorasick, AhoCorasickKind};
 use foldhash::quality::FixedState;
 use zeroize::Zeroizing;
 
 use super::forms::{self, MASKED_BYTES_MIN};
+use super::heads::{Heads, stride};
 
-/// The start of a form that the automaton finds.
-const ANCHOR_BYTES: usize = 4;
 /// The start of a form that its fingerprint contains.
-const HEAD_BYTES: usize = 16;
+pub(super) const HEAD_BYTES: usize = 16;
 /// Each takes 32 bytes. A map of the largest size has about half as many at most.
 const FORMS_MAX: usize = 1_000_000;
 
@@ -62,12 +60,12 @@ impl Form {
     }
 }
 
-/// The values to mask, in all their encodings. The automaton and the fingerprints are not zeroized.
+/// The values to mask, in all their encodings. The filter and the fingerprints are not zeroized.
 pub struct Patterns {
     values: Vec<Zeroizing<Vec<u8>>>,
     /// In the order of their fingerprints.
     forms: Vec<Form>,
-    anchors: AhoCorasick,
+    heads: Heads<{ stride(MASKED_BYTES_MIN) }>,
 }
 
 impl Patterns {
@@ -78,14 +76,9 @@ impl Patterns {
         values.dedup();
         let mut forms = sorted_forms(&values, forms::of)?;
         forms.dedup_by(|left, right| left.fingerprint == right.fingerprint);
-        let groups = forms.chunk_by(|left, right| left.head(ANCHOR_BYTES) == right.head(ANCHOR_BYTES));
-        let anchors = AhoCorasick::builder()
-            .kind(Some(AhoCorasickKind::ContiguousNFA))
-            .dense_depth(2)
-            .build(groups.filter_map(|group| Some(group.first()?.head(ANCHOR_BYTES))))
-            .map_err(|_| TooLarge)?;
+        let heads = Heads::of(&forms);
         let values = values.into_iter().map(|value| Zeroizing::new(value.to_vec())).collect();
-        Ok(Patterns { values, forms, anchors })
+        Ok(Patterns { values, forms, heads })
     }
 
     /// Returns whether each byte is part of a form, and the length of the longest end of `text` with which a form begins.
@@ -93,16 +86,21 @@ impl Patterns {
     pub(super) fn search(&self, text: &[u8]) -> (Vec<bool>, usize) {
         let mut matched = vec![false; text.len()];
         let mut ends = Vec::new();
-        let anchored = self.anchors.find_overlapping_iter(text).map(|found| found.start());
-        let too_short_for_anchor = text.len().saturating_sub(ANCHOR_BYTES - 1)..text.len();
-        for start in anchored.chain(too_short_for_anchor) {
+        self.for_each_candidate(text, &mut |start| {
             let rest = text.split_at(start).1;
             if let Some(length) = matching(&self.forms, rest).next().map(Form::len) {
                 matched.get_mut(start..start + length).unwrap_or_default().fill(true);
             }
             ends.extend(self.continuing(rest).next().map(|_| rest));
-        }
+        });
         (matched, self.longest_unfinished(&ends))
+    }
+
+    /// Reports in order the positions at which a form may start. Near the end, the text is too short to rule that out.
+    pub(super) fn for_each_candidate(&self, text: &[u8], found: &mut dyn FnMut(usize)) {
+        let with_whole_head = text.len().saturating_sub(HEAD_BYTES - 1);
+        self.heads.find(text, with_whole_head, found);
+        (with_whole_head..text.len()).for_each(found);
     }
 
     /// Returns the forms that have the head of `text`, and are at least as long.

@@ -1,26 +1,19 @@
 //! Finds values in a file, in the forms in which they are masked, and tells their lines.
 //!
-//! As in masking, the search skips line breaks. Most of a file matches nothing, so it tests only every fifth position
-//! against a set of bits, and looks at fingerprints where that hits.
+//! As in masking, the search skips line breaks.
 
 use std::collections::HashSet;
-use std::iter;
 
 use zeroize::Zeroizing;
 
 use super::forms::{self, maskable_parts};
+use super::heads::{Heads, stride};
 use super::patterns::{self, Form, TooLarge};
 
 /// Shorter text occurs in a repository by chance.
 pub const SCANNED_BYTES_MIN: usize = 8;
 /// Shorter words of a value with several lines are syntax that other values have too.
 const WORD_BYTES_MIN: usize = 16;
-const HEAD_BYTES: usize = 2 * SCANNED_BYTES_MIN;
-const WINDOW_BYTES: usize = 4;
-/// Any [`SCANNED_BYTES_MIN`] bytes contain a window that starts at a multiple of this.
-const STRIDE: usize = SCANNED_BYTES_MIN - WINDOW_BYTES + 1;
-/// A filter has 2 to this power of bits, which fit in a processor's second-level cache.
-const FILTER_BITS_LOG: u32 = 20;
 
 /// Whether a value is long and unusual enough to look for.
 #[must_use]
@@ -47,47 +40,10 @@ fn forms_of(value: &[u8]) -> Vec<Zeroizing<Vec<u8>>> {
     forms
 }
 
-/// A set of numbers that can have false members.
-struct Filter(Box<[u8; 1 << (FILTER_BITS_LOG - 3)]>);
-
-impl Filter {
-    fn new() -> Filter {
-        Filter(Box::new([0; _]))
-    }
-
-    /// Returns the index of a byte, and a bit of it.
-    fn place(number: u64) -> (usize, u8) {
-        let hash = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (u64::BITS - FILTER_BITS_LOG);
-        ((hash >> 3) as usize, 1 << (hash & 7))
-    }
-
-    fn insert(&mut self, number: u64) {
-        let (index, bit) = Filter::place(number);
-        self.0.get_mut(index).into_iter().for_each(|byte| *byte |= bit);
-    }
-
-    fn contains(&self, number: u64) -> bool {
-        let (index, bit) = Filter::place(number);
-        self.0.get(index).is_some_and(|byte| byte & bit != 0)
-    }
-}
-
-fn short_head(text: &[u8]) -> Option<u64> {
-    text.first_chunk().copied().map(u64::from_le_bytes)
-}
-
-/// Tells a URL from the word `postgres`, which a log can have on every line.
-fn long_head(text: &[u8]) -> Option<u64> {
-    Some(short_head(text)?.rotate_left(29) ^ short_head(text.get(SCANNED_BYTES_MIN..)?)?)
-}
-
 pub struct Scanner {
     /// In the order of their fingerprints.
     forms: Vec<Form>,
-    /// The windows within the first bytes of each form.
-    windows: Filter,
-    /// The long head of each form, or the short one if it has no other.
-    heads: Filter,
+    heads: Heads<{ stride(SCANNED_BYTES_MIN) }>,
     longest: usize,
 }
 
@@ -146,17 +102,9 @@ impl Scanner {
     /// A match names a value by its position in `values`.
     pub fn new(values: &[&[u8]]) -> Result<Scanner, TooLarge> {
         let forms = patterns::sorted_forms(values, forms_of)?;
-        let mut windows = Filter::new();
-        let mut heads = Filter::new();
-        for form in &forms {
-            let head = form.head(HEAD_BYTES.min(form.len()));
-            heads.insert(long_head(head).or(short_head(head)).unwrap_or_default());
-            for window in form.head(SCANNED_BYTES_MIN).array_windows() {
-                windows.insert(u32::from_le_bytes(*window).into());
-            }
-        }
+        let heads = Heads::of(&forms);
         let longest = forms.iter().map(Form::len).max().unwrap_or(0);
-        Ok(Scanner { forms, windows, heads, longest })
+        Ok(Scanner { forms, heads, longest })
     }
 
     #[must_use]
@@ -166,26 +114,10 @@ impl Scanner {
 
     /// Reports the forms that start before `end`.
     fn search(&self, text: &[u8], end: usize, found: &mut dyn FnMut(usize, usize)) {
-        // A group's window is at its end, so every form that starts in the group contains it.
-        let groups = text.get(STRIDE - 1..).unwrap_or_default();
-        let (whole, rest) = groups.as_chunks::<STRIDE>();
-        let windows = whole.iter().map(|group| group.first_chunk()).chain(iter::once(rest.first_chunk()));
-        windows.take(end.div_ceil(STRIDE)).enumerate().for_each(|(index, window)| {
-            if window.is_some_and(|window| self.windows.contains(u32::from_le_bytes(*window).into())) {
-                self.confirm(text, index * STRIDE..end.min((index + 1) * STRIDE), found);
-            }
-        });
-    }
-
-    #[inline(never)]
-    fn confirm(&self, text: &[u8], starts: std::ops::Range<usize>, found: &mut dyn FnMut(usize, usize)) {
-        for start in starts {
+        self.heads.find(text, end, &mut |start| {
             let rest = text.get(start..).unwrap_or_default();
-            let is_head = |head: Option<u64>| head.is_some_and(|head| self.heads.contains(head));
-            if is_head(short_head(rest)) || is_head(long_head(rest)) {
-                patterns::matching(&self.forms, rest).for_each(|form| found(start, form.value()));
-            }
-        }
+            patterns::matching(&self.forms, rest).for_each(|form| found(start, form.value()));
+        });
     }
 }
 

@@ -89,6 +89,22 @@ fn tells_apart_long_values_that_begin_alike() {
     );
 }
 
+/// Fingerprints were looked up wherever four bytes began a form, which `postgres` and hexadecimal IDs do on most lines of a log.
+#[test]
+fn looks_up_few_positions_of_a_log() {
+    let id = |number: u128| number.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
+    let values = Vec::from_iter((1..=250).flat_map(|number| {
+        [format!("{:032x}", id(number)), format!("postgres://web:{:x}@db/shop", id(number))]
+    }));
+    let patterns = Patterns::new(values.iter().map(String::as_bytes)).unwrap();
+    let log = String::from_iter(
+        (1_000..2_000).map(|line| format!("request={:032x} postgres took 7 ms ", id(line))),
+    );
+    let mut candidates = 0;
+    patterns.for_each_candidate(log.as_bytes(), &mut |_| candidates += 1);
+    assert!(candidates < 100, "{candidates}");
+}
+
 /// Masks every occurrence by brute force. The alphabet of the tests cannot spell an encoding.
 fn expected(values: &[String], output: &str) -> String {
     let text = output.replace('\n', "");
