@@ -1,6 +1,8 @@
 //! Key-value entries read from or written to a file.
 
+use std::collections::HashMap;
 use std::fmt;
+use std::sync::OnceLock;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -9,6 +11,7 @@ use indexmap::map::Entry as MapEntry;
 use zeroize::Zeroizing;
 
 use crate::ciphertext::Encryptor;
+use crate::keys::variable_of;
 use crate::limits::{ENTRIES_MAX, KEY_BYTES_MAX};
 use crate::read_error::{ReadError, ReadErrorCause};
 use crate::warning::Warning;
@@ -16,7 +19,11 @@ use crate::warning::Warning;
 /// An ordered map of keys to values. Values are zeroized on drop, but temporary copies made by the JSON and CSV parsers
 /// are not.
 #[derive(Clone, Default)]
-pub struct Entries(IndexMap<String, Entry>);
+pub struct Entries {
+    map: IndexMap<String, Entry>,
+    /// The position of the first key that sets each variable. It is built when needed, and dropped when the keys change.
+    positions: OnceLock<HashMap<String, usize>>,
+}
 
 /// A value and its source information.
 #[derive(Clone)]
@@ -62,7 +69,7 @@ impl Entries {
 
     /// Inserts an entry, or replaces an earlier one with the same key and warns about that.
     pub(crate) fn insert_last(&mut self, key: &str, mut entry: Entry) -> Result<(), ReadError> {
-        if let Some(earlier) = self.0.get_mut(key) {
+        if let Some(earlier) = self.map.get_mut(key) {
             entry.warn(Warning::Repeated);
             *earlier = entry;
             return Ok(());
@@ -73,15 +80,16 @@ impl Entries {
 
     /// Calls [`insert_last`](Self::insert_last) for each entry of `later`.
     pub(crate) fn extend_last(&mut self, later: Entries) -> Result<(), ReadError> {
-        later.0.into_iter().try_for_each(|(key, entry)| self.insert_last(&key, entry))
+        later.map.into_iter().try_for_each(|(key, entry)| self.insert_last(&key, entry))
     }
 
     pub(crate) fn remove_with_prefix(&mut self, prefix: &str) {
-        self.0.retain(|key, _| !key.starts_with(prefix));
+        self.positions.take();
+        self.map.retain(|key, _| !key.starts_with(prefix));
     }
 
     pub(crate) fn warn_if(&mut self, warning: Warning, applies: impl Fn(&Entry) -> bool) {
-        self.0.values_mut().filter(|entry| applies(entry)).for_each(|entry| entry.warn(warning));
+        self.map.values_mut().filter(|entry| applies(entry)).for_each(|entry| entry.warn(warning));
     }
 
     /// Fails if a value is ciphertext from sops or dotenvx.
@@ -96,8 +104,9 @@ impl Entries {
         if !is_key(&key) {
             return Err(EntryError::Key);
         }
-        let is_full = self.0.len() >= ENTRIES_MAX;
-        match self.0.entry(key) {
+        self.positions.take();
+        let is_full = self.map.len() >= ENTRIES_MAX;
+        match self.map.entry(key) {
             MapEntry::Occupied(existing) => Err(EntryError::Duplicate { first: existing.get().line }),
             MapEntry::Vacant(_) if is_full => Err(EntryError::TooMany),
             MapEntry::Vacant(slot) => {
@@ -109,11 +118,22 @@ impl Entries {
 
     #[must_use]
     pub fn get(&self, key: &str) -> Option<&Entry> {
-        self.0.get(key)
+        self.map.get(key)
+    }
+
+    /// Returns `name` if it is a key, and otherwise the first key that sets the same variable.
+    pub(crate) fn key_of(&self, name: &str) -> Option<&str> {
+        let by_variable = || {
+            let index = || self.map.keys().map(|key| variable_of(key)).zip(0..self.map.len()).rev().collect();
+            self.positions.get_or_init(index).get(&variable_of(name)).copied()
+        };
+        let (key, _) = self.map.get_index(self.map.get_index_of(name).or_else(by_variable)?)?;
+        Some(key)
     }
 
     pub(crate) fn remove(&mut self, key: &str) -> Option<Entry> {
-        self.0.shift_remove(key)
+        self.positions.take();
+        self.map.shift_remove(key)
     }
 
     /// Inserts a copy of `entry`, with its type. Fails as [`insert`](Self::insert) does.
@@ -123,8 +143,8 @@ impl Entries {
 
     /// Adds the entries of `layer`, replacing those with the same key. Fails if the entry limit is reached.
     pub fn overlay(&mut self, layer: Entries) -> Result<(), EntryError> {
-        for (key, entry) in layer.0 {
-            match self.0.get_mut(&key) {
+        for (key, entry) in layer.map {
+            match self.map.get_mut(&key) {
                 Some(existing) => *existing = entry,
                 None => self.insert_entry(key, entry)?,
             }
@@ -134,19 +154,19 @@ impl Entries {
 
     /// Iterates over keys and entries in insertion order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &Entry)> {
-        self.0.iter().map(|(key, entry)| (key.as_str(), entry))
+        self.map.iter().map(|(key, entry)| (key.as_str(), entry))
     }
 
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.map.is_empty()
     }
 }
 
 /// Prints only the keys.
 impl fmt::Debug for Entries {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(self.0.keys()).finish()
+        f.debug_set().entries(self.map.keys()).finish()
     }
 }
 

@@ -10,9 +10,7 @@ use crate::variable::{Variables, is_variable};
 /// Returns the key that sets a variable. `DB_HOST` may be stored as `db.host`.
 #[must_use]
 pub fn key_of<'a>(entries: &'a Entries, variable: &str) -> Option<&'a str> {
-    let keys = || entries.iter().map(|(key, _)| key);
-    let wanted = variable_of(variable);
-    keys().find(|key| *key == variable).or_else(|| keys().find(|key| variable_of(key) == wanted))
+    entries.key_of(variable)
 }
 
 /// Returns a copy that lacks one key.
@@ -23,7 +21,9 @@ pub fn without(entries: &Entries, key: &str) -> Entries {
     rest
 }
 
-fn variable_of(key: &str) -> String {
+pub(crate) fn variable_of(key: &str) -> String {
+    #[cfg(test)]
+    tests::DERIVED.with(|count| count.update(|count| count + 1));
     Variables::default().for_key(key).unwrap_or_else(|_| key.to_owned())
 }
 
@@ -115,5 +115,42 @@ impl Renaming<'_> {
         }
         pieces.push(text.get(copied..)?);
         Some(Zeroizing::new(pieces.concat())).filter(|new| new.as_str() != text)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    thread_local! {
+        pub(super) static DERIVED: Cell<usize> = const { Cell::new(0) };
+    }
+
+    fn add(entries: &mut Entries, key: &str) {
+        entries.insert(key, Zeroizing::default()).unwrap();
+    }
+
+    /// Each new variable of an import derived the variables of all stored keys again.
+    #[test]
+    fn lookups_derive_the_variable_of_each_key_once() {
+        let mut entries = Entries::default();
+        (0..200).for_each(|number| add(&mut entries, &format!("old.key{number}")));
+        assert!((0..200).all(|number| key_of(&entries, &format!("NEW_{number}")).is_none()));
+        assert_eq!(DERIVED.get(), 400);
+    }
+
+    #[test]
+    fn lookups_follow_changes_of_the_keys() {
+        let mut entries = Entries::default();
+        assert_eq!(key_of(&entries, "DB_HOST"), None);
+        ["a", "b", "db.host", "db-host"].into_iter().for_each(|key| add(&mut entries, key));
+        assert_eq!(key_of(&entries, "DB_HOST"), Some("db.host"));
+        assert_eq!(key_of(&entries, "db-host"), Some("db-host"));
+        assert_eq!(key_of(&without(&entries, "a"), "DB_HOST"), Some("db.host"));
+        entries.remove_with_prefix("db.");
+        entries.remove_with_prefix("a");
+        assert_eq!(key_of(&entries, "DB_HOST"), Some("db-host"));
     }
 }
