@@ -63,7 +63,7 @@ where
 }
 
 /// After such a failure, nothing was changed.
-fn is_kms_failure(error: &ClientError) -> bool {
+pub(crate) fn is_kms_failure(error: &ClientError) -> bool {
     error.has_code(ErrorCode::KmsUnavailable)
 }
 

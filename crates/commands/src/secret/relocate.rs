@@ -1,15 +1,17 @@
 //! `secret cp` and `mv`.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{bail, ensure};
 use clap::Args;
-use hyperion_vault_api::client::Client;
+use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 
 use super::precondition::Precondition;
 use super::{layer_warning, omissions};
+use crate::bulk::{self, BulkError};
 use crate::failure::with_hint;
 use crate::output::{line, printable, report_error};
 
@@ -128,7 +130,7 @@ async fn relocate(
         }
         let done = if operation == Operation::Move { "moved" } else { "copied" };
         let is_also_folder = omissions::is_also_folder(client, from).await.unwrap_or_default();
-        relocate_one(&precondition.apply(client), from, &to, operation).await?;
+        relocate_one(&precondition.apply(client), from, &to, operation).await.map_err(with_hint)?;
         if is_also_folder {
             report_error(&format!(
                 "warning: {from} is both a secret and a folder, and only the secret was {done}; {from}/ selects the folder"
@@ -159,10 +161,11 @@ async fn relocate(
     if *dry_run {
         return preview(client, operation, &pairs).await;
     }
-    for (number, (from, to)) in pairs.iter().enumerate() {
-        let progress = || format!("failed at {from} ({number} of {} done{hint})", pairs.len());
-        relocate_one(client, from, to, operation).await.with_context(progress)?;
-    }
+    relocate_all(client, &pairs, operation).await.map_err(
+        |BulkError { item: (from, _), error, succeeded }| {
+            with_hint(error).context(format!("failed at {from} ({succeeded} of {} done{hint})", pairs.len()))
+        },
+    )?;
     let secrets = if pairs.len() == 1 { "1 secret".to_owned() } else { format!("{} secrets", pairs.len()) };
     line(&format!("{} {secrets}", if operation == Operation::Move { "moved" } else { "copied" }))
 }
@@ -204,13 +207,39 @@ async fn names(client: &Client, prefix: &str) -> anyhow::Result<BTreeSet<String>
     Ok(listed.into_iter().map(|secret| secret.name).collect())
 }
 
-async fn relocate_one(client: &Client, from: &str, to: &str, operation: Operation) -> anyhow::Result<()> {
+/// A secret takes several KMS calls, so concurrent requests can use up a quota without finishing any. The rest are then
+/// sent one at a time.
+async fn relocate_all<'a>(
+    client: &Client,
+    pairs: &'a [(String, String)],
+    operation: Operation,
+) -> Result<(), BulkError<'a, (String, String)>> {
+    let done = RefCell::new(BTreeSet::new());
+    let request = async |(from, to): &'a (String, String)| {
+        relocate_one(client, from, to, operation).await.inspect(|()| done.borrow_mut().extend([from]))
+    };
+    match bulk::run(pairs, &request).await {
+        Err(failed) if bulk::is_kms_failure(&failed.error) => {}
+        result => return result.map(drop),
+    }
+    for item in pairs.iter().filter(|(from, _)| !done.borrow().contains(from)) {
+        request(item).await.map_err(|error| BulkError { item, error, succeeded: done.borrow().len() })?;
+    }
+    Ok(())
+}
+
+async fn relocate_one(
+    client: &Client,
+    from: &str,
+    to: &str,
+    operation: Operation,
+) -> Result<(), ClientError> {
     let done = match operation {
         Operation::Copy => client.copy_secret(from, to, false).await,
         Operation::CopyWithHistory => client.copy_secret(from, to, true).await,
         Operation::Move => client.move_secret(from, to).await,
     };
-    done.map(drop).map_err(with_hint)
+    done.map(drop)
 }
 
 /// Maps a folder's secrets to their destinations. Returns `None` if `from` is a secret, or may be one that the token

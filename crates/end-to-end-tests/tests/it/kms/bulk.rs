@@ -66,3 +66,27 @@ fn throttling_slows_a_move_without_failing_it() {
     assert!(aws.emulator.stats().throttled > 0);
     expect_code(&run(&aws.vault, &["secret", "get", "moved/KEY", "--version", "1"]), 0, "value-0");
 }
+
+/// The secrets of a folder were moved one after another, each with its own KMS calls and disk syncs.
+#[test]
+fn a_move_of_a_folder_overlaps_its_requests() {
+    let aws = with_file(0, &[]);
+    for number in 0..8 {
+        fs::write(aws.vault.home().join("many.env"), format!("KEY_{number}=value-{number}\n")).unwrap();
+        expect_code(&run(&aws.vault, &IMPORT), 0, "1 secret");
+    }
+    assert!(aws.emulator.stats().in_flight_max < 4);
+    aws.emulator.stall(ALL_OPERATIONS, Duration::from_millis(500));
+    expect_code(&run(&aws.vault, &["secret", "mv", "app/", "moved/"]), 0, "moved 8 secrets");
+    assert!(aws.emulator.stats().in_flight_max >= 4);
+    expect_code(&run(&aws.vault, &["secret", "get", "moved/KEY_7"]), 0, "value-7");
+}
+
+#[test]
+fn throttling_slows_a_move_of_many_secrets_without_failing_it() {
+    let aws = with_file(8, &[("VAULT_KMS_MAX_RETRIES", "0"), ("VAULT_DEK_CACHE_TTL_SECS", "0")]);
+    expect_code(&run(&aws.vault, &IMPORT), 0, "imported 8 secrets");
+    aws.emulator.throttle(3);
+    expect_code(&run(&aws.vault, &["secret", "mv", "app/", "moved/"]), 0, "moved 8 secrets");
+    assert!(aws.emulator.stats().throttled > 0);
+}
