@@ -4,12 +4,13 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, ensure};
 use hyperion_vault_core::text_file;
 pub(crate) use hyperion_vault_platform::environment::{environment, variable};
 use zeroize::Zeroizing;
 
 pub const TOKEN_FILE_BYTES_MAX: u64 = 4_096;
+const FIRST_BUFFER_BYTES: u64 = 16 * 1024;
 
 /// Reads a text file of at most `bytes_max` bytes.
 ///
@@ -48,14 +49,24 @@ pub fn display_name(path: &Path) -> String {
     if path == Path::new("-") { "standard input".to_owned() } else { path.display().to_string() }
 }
 
-/// Preallocates the buffer, because reallocation would leave unwiped copies.
-fn read_from(file: impl Read, path: &Path, bytes_max: u64) -> anyhow::Result<Zeroizing<Vec<u8>>> {
-    let mut bytes = Zeroizing::new(Vec::with_capacity(usize::try_from(bytes_max + 1).unwrap_or(usize::MAX)));
-    file.take(bytes_max + 1).read_to_end(&mut bytes).with_context(|| display_name(path))?;
-    if bytes.len() as u64 > bytes_max {
-        bail!("{} is larger than {bytes_max} bytes", display_name(path));
+/// Grows the buffer itself, because reallocation would leave unwiped copies. Wiping covers a buffer's whole capacity, so
+/// one of `bytes_max` would be slow for a small file.
+fn read_from(mut file: impl Read, path: &Path, bytes_max: u64) -> anyhow::Result<Zeroizing<Vec<u8>>> {
+    let mut bytes = Zeroizing::new(Vec::new());
+    let mut capacity = FIRST_BUFFER_BYTES;
+    loop {
+        capacity = capacity.min(bytes_max + 1);
+        let mut larger = Zeroizing::new(Vec::with_capacity(usize::try_from(capacity)?));
+        larger.extend_from_slice(&bytes);
+        bytes = larger;
+        let room = capacity - bytes.len() as u64;
+        file.by_ref().take(room).read_to_end(&mut bytes).with_context(|| display_name(path))?;
+        if (bytes.len() as u64) < capacity {
+            return Ok(bytes);
+        }
+        ensure!(capacity <= bytes_max, "{} is larger than {bytes_max} bytes", display_name(path));
+        capacity *= 4;
     }
-    Ok(bytes)
 }
 
 /// Returns `None` if the variable is unset, empty or not UTF-8.
@@ -63,4 +74,28 @@ pub fn env_text(name: &str) -> Option<Zeroizing<String>> {
     let text = Zeroizing::new(variable(name)?.into_string().ok()?);
     let text = text_file::without_mark(&text);
     Some(Zeroizing::new(text.to_owned())).filter(|text| !text.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BYTES_MAX: u64 = 1 << 20;
+
+    /// Importing a small file allocated and wiped the 16 MiB that a file may have.
+    #[test]
+    fn the_buffer_is_in_proportion_to_the_file() {
+        for length in [0, 100, 16_383, 16_384, 16_385, 100_000, 1 << 20] {
+            let file = Vec::from_iter((0..=250).cycle().take(length));
+            let bytes = read_from(file.as_slice(), Path::new("file"), BYTES_MAX).unwrap();
+            assert!(*bytes == file, "{length}");
+            assert!(bytes.capacity() <= 4 * length.max(4_096), "{length}: {}", bytes.capacity());
+        }
+    }
+
+    #[test]
+    fn refuses_a_file_above_the_limit() {
+        let error = read_from(io::repeat(0).take(BYTES_MAX + 1), Path::new("file"), BYTES_MAX).unwrap_err();
+        assert_eq!(error.to_string(), "file is larger than 1048576 bytes");
+    }
 }
