@@ -142,11 +142,15 @@ pub fn report_error(message: &str) {
 /// Escapes control characters to prevent terminal escape injection, and those that reverse the text after them.
 pub fn printable(text: &str) -> String {
     let is_directional = |character| matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    let escape = |character: char| match character.is_control() || is_directional(character) {
-        true => character.escape_unicode().to_string(),
-        false => character.to_string(),
-    };
-    text.chars().map(escape).collect()
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        if character.is_control() || is_directional(character) {
+            escaped.extend(character.escape_unicode());
+        } else {
+            escaped.push(character);
+        }
+    }
+    escaped
 }
 
 /// Drops fractional seconds so that tables fit in 80 columns.
