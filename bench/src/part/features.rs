@@ -81,7 +81,7 @@ async fn add(
                     let what = format!("{case} / {}, {scale}×: {metric}", baseline.case.name);
                     aims.push(Verdict::at_most(&what, own / other, 2.0));
                 }
-                rows.push(baseline);
+                rows.push(Row { is_baseline: true, ..baseline });
             }
         }
     }
@@ -90,5 +90,10 @@ async fn add(
 
 async fn measure(worlds: &mut [World<'_>; 2], input: &'static str, case: Case) -> anyhow::Result<Row> {
     let [usual, tenfold] = worlds;
-    Ok(Row { input, case, costs: [usual.measure(&case).await?, tenfold.measure(&case).await?] })
+    Ok(Row {
+        input,
+        case,
+        is_baseline: false,
+        costs: [usual.measure(&case).await?, tenfold.measure(&case).await?],
+    })
 }

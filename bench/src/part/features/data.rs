@@ -4,7 +4,6 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
 
-use anyhow::Context;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use reqwest::Method;
@@ -150,6 +149,7 @@ impl Data<'_> {
         for name in ["app/.env", "app/.env.staging", "app/.env.prod"] {
             fs::write(self.folder.join(name), lines(VARIABLES, variable))?;
         }
+        fs::write(self.folder.join("each.env"), lines(IMPORTED_SECRETS, variable))?;
         let login = |number| format!("site{number},https://site{number}.example,ada,{},\n", random_value(3));
         let csv = format!("name,url,username,password,note\n{}", lines(IMPORTED_SECRETS, login));
         Ok(fs::write(self.folder.join("chrome.csv"), csv)?)
@@ -160,16 +160,19 @@ impl Data<'_> {
         let path = |route| format!("admin/projects/webshop000/{route}");
         let (owner_token, _) = log_in(self.admin, "t000-user1").await?;
         let owner = self.admin.with_token(owner_token.clone());
-        let member = self.admin.with_token(log_in(self.admin, "t002-user1").await?.0);
-        let rule = json!({"environment": "prod", "enabled": true, "requesters": "t002-team"});
+        let rule = json!({"environment": "prod", "enabled": true, "requesters": "t001-team"});
         owner.post_native(&path("request-rules"), &rule).await?;
-        for number in 0..ACCESS_REQUESTS * self.scale {
-            let request = json!({"environment": "prod", "level": "read", "reason": format!("INC-{number}")});
-            let request = member.post_native(&path("access-requests"), &request).await?;
-            let id = text(&request, "/id").with_context(|| request.to_string())?;
-            owner.post_native(&format!("admin/access-requests/{id}/approve"), &json!({})).await?;
-            member.read("secret/data/webshop000/prod").await?;
-            member.post_native(&path("end-access"), &json!({"reason": "resolved"})).await?;
+        // One person may make only 32 requests in an hour.
+        for person in 0..self.scale {
+            let member = self.admin.with_token(log_in(self.admin, &format!("t001-user{person}")).await?.0);
+            for number in 0..ACCESS_REQUESTS {
+                let request =
+                    json!({"environment": "prod", "level": "read", "reason": format!("INC-{number}")});
+                let id = text(&member.post_native(&path("access-requests"), &request).await?, "/id")?;
+                owner.post_native(&format!("admin/access-requests/{id}/approve"), &json!({})).await?;
+                member.read("secret/data/webshop000/prod").await?;
+                member.post_native(&path("end-access"), &json!({"reason": "resolved"})).await?;
+            }
         }
         Ok(owner_token)
     }

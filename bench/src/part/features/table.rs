@@ -8,7 +8,8 @@ use crate::aim::Verdict;
 /// The columns, each with the amount by which noise can raise it.
 const METRICS: [(Metric, f64); 5] =
     [(Wall, 20.0), (ServerCpu, 3.0), (ClientCpu, 5.0), (ServerMemory, 16.0), (ClientMemory, 4.0)];
-const GROWTH_MAX: f64 = 15.0;
+/// Twice that of the input.
+const GROWTH_MAX: f64 = 20.0;
 /// For a job that stays the same.
 const CONSTANT_GROWTH_MAX: f64 = 3.0;
 
@@ -17,6 +18,8 @@ pub(super) struct Row {
     /// Describes the usual input.
     pub(super) input: &'static str,
     pub(super) case: Case,
+    /// Whether the row is only there for comparison.
+    pub(super) is_baseline: bool,
     /// For the usual and the tenfold input.
     pub(super) costs: [Cost; 2],
 }
@@ -74,7 +77,8 @@ pub(super) fn markdown(rows: &[Row]) -> String {
 
 /// Returns the figures that grow too fast, and their number.
 pub(super) fn growth_verdicts(rows: &[Row]) -> Vec<Verdict> {
-    let all = rows.iter().flat_map(|row| METRICS.map(|(metric, noise)| row.growth(metric, noise)));
+    let own = rows.iter().filter(|row| !row.is_baseline);
+    let all = own.flat_map(|row| METRICS.map(|(metric, noise)| row.growth(metric, noise)));
     let mut missed = Vec::from_iter(all.filter(|verdict| !verdict.is_reached));
     let count = u32::try_from(missed.len()).map_or(f64::INFINITY, f64::from);
     missed.push(Verdict::at_most("figures that grow faster than their job", count, 0.0));

@@ -17,8 +17,8 @@ use crate::company::{Company, Host, run_all};
 use crate::postgres::Postgres;
 use crate::servers::{Environment, TOKEN, Vault};
 
-/// 400 secrets, 40 people, 10 projects, 600 tokens and 20,000 audit records.
-const COMPANY_PERCENT: u32 = 2;
+/// 200 secrets, 20 people, 5 projects, 300 tokens and 10,000 audit records.
+const COMPANY_PERCENT: u32 = 1;
 const RUNS_MAX: usize = 15;
 /// No further run starts after this time.
 const REPEAT_FOR: Duration = Duration::from_millis(400);
