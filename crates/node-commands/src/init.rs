@@ -16,6 +16,7 @@ mod files;
 mod first_admin;
 mod https;
 pub(crate) mod join;
+mod key_mode;
 pub(crate) mod kit;
 pub(crate) mod layout;
 mod master_key;
@@ -70,12 +71,14 @@ pub(super) async fn run(args: &InitArgs) -> anyhow::Result<()> {
     let options = &record.options;
     let is_key_new = options.is_new_vault() || options.master_key.is_some() || options.kms_key.is_some();
     if is_key_new && (record.stage == Stage::Planned || record.is_corrected) {
-        master_key::choose_key_mode(&layout, &mut record).await.context(UNCHANGED)?;
+        key_mode::choose(args, &layout, &mut record).await.context(UNCHANGED)?;
     }
     let plan = Plan::new(&layout, &record, settings).context(UNCHANGED)?;
     line(&format!("The checks passed. The plan for {}:", record.draft.address()))?;
     plan.show()?;
-    record.draft.notes.iter().try_for_each(|note| line(note))?;
+    // A joining node has no choice.
+    let key_mode = key_mode::note(&record.draft).filter(|_| !was_finished && record.options.join.is_none());
+    record.draft.notes.iter().chain(&key_mode).try_for_each(|note| line(note))?;
     warnings.iter().try_for_each(|warning| line(&format!("Warning: {warning}")))?;
     if args.dry_run {
         return line("This was a dry run, so nothing was changed.");

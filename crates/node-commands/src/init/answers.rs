@@ -17,7 +17,7 @@ use super::bundle::BACKUP_PLACES;
 use super::draft::Draft;
 use super::layout::{Layout, absolute};
 use super::questions::{ask, repeat};
-use super::{https, join, kit, master_key, own_name, rebuild, settings_file};
+use super::{https, join, key_mode, kit, master_key, own_name, rebuild, settings_file};
 
 const NAME: &str = "At which DNS name or IP address do clients reach this machine?";
 const NODE_ADDRESS: &str =
@@ -51,6 +51,7 @@ pub(super) async fn collect(args: &mut InitArgs, layout: &Layout) -> anyhow::Res
     // A node that has lost its disk must not come back as an empty vault.
     draft.set(FORM_CLUSTER.name, "false");
     master_key::draft(args, layout, &mut draft)?;
+    key_mode::draft(args, &mut draft)?;
     if args.join.is_none()
         && !draft.has_secret(CLUSTER_SECRET.name)
         && draft.get(RAFT_TLS_CERT.name).is_none()

@@ -7,18 +7,20 @@ use clap::{Args, ValueEnum};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use super::key_mode::{self, KeyMode};
+
 /// Set up a production vault on this machine.
 ///
 /// Asks for what the options leave open, checks the machine, shows its plan, and writes the ordinary settings file. As
 /// root under systemd, it leaves a running service. Otherwise it prepares a directory and prints the command that starts
 /// the server. Running it again continues an interrupted setup, and never replaces data. With --change, it
-/// gives a node that is set up other names, networks, certificates or another place for its backups, or begins a move to a
+/// gives a node that is set up other names, networks, certificates, a key mode or another place for its backups, or begins a move to a
 /// master key at Google Cloud or Azure.
 #[derive(Args, Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 #[command(after_help = "Examples:
   hyperion-vault server init
-  hyperion-vault server init --name vault.example.com --master-key aws --kms-key alias/hyperion-vault --tls acme
+  hyperion-vault server init --name vault.example.com --master-key aws --kms-key alias/hyperion-vault --key-mode branch
   hyperion-vault server init --master-key azure --kms-key https://example.vault.azure.net/keys/master
   hyperion-vault server init --name vault-2.example.com --join node-2.join
   hyperion-vault server init --change --allow 10.0.0.0/8,192.168.7.0/24
@@ -44,6 +46,8 @@ pub(crate) struct InitArgs {
     /// The master key's ID, ARN or alias (aws), its resource name (gcp), URL (azure) or label (pkcs11), or MOUNT/NAME (transit)
     #[arg(long, value_name = "KEY", conflicts_with = "join")]
     pub(crate) kms_key: Option<String>,
+    #[arg(long, value_name = "MODE", conflicts_with = "join", help = key_mode::help())]
+    pub(crate) key_mode: Option<KeyMode>,
     /// File with the HSM's PIN, the Transit token, Google's credentials or an Azure client secret, which is copied
     #[arg(long, value_name = "FILE")]
     pub(crate) kms_secret_file: Option<PathBuf>,

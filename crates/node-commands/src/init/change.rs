@@ -25,8 +25,8 @@ use super::layout::{Layout, Variables, absolute};
 use super::record::{Record, Stage};
 use super::rewrite::{Rewrite, marked};
 use super::{
-    UNCHANGED, acme, checks, directories, files, https, kit, master_key, own_name, plan, readiness, revision,
-    setup_server, systemd, unchanged,
+    UNCHANGED, acme, checks, directories, files, https, key_mode, kit, master_key, own_name, plan, readiness,
+    revision, setup_server, systemd, unchanged,
 };
 
 /// The prefixes of the settings on which an order of the certificate depends.
@@ -197,7 +197,10 @@ async fn revise(args: &InitArgs, layout: &Layout, record: &mut Record) -> anyhow
          VAULT_READ_AUTH=token, or --set VAULT_READ_AUTH=none if that is intended"
     );
     if !kept.is_empty() {
-        master_key::choose_key_mode(layout, record).await?;
+        key_mode::choose(args, layout, record).await?;
+    }
+    if !kept.is_empty() || args.key_mode.is_some() {
+        record.draft.notes.extend(key_mode::note(&record.draft));
     }
     Ok(kept)
 }

@@ -7,7 +7,6 @@ use hyperion_vault_commands::input::{TOKEN_FILE_BYTES_MAX, read_text};
 use hyperion_vault_commands::prompt;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_platform::OsEntropy;
-use hyperion_vault_server::config::settings_table::KMS_BRANCH_KEYS;
 use zeroize::Zeroizing;
 
 use super::args::{InitArgs, MasterKey};
@@ -15,15 +14,11 @@ use super::cloud::Cloud;
 use super::draft::Draft;
 use super::layout::Layout;
 use super::questions::{ask, choose, repeat, require_terminal};
-use super::record::Record;
-use super::setup_server;
 
 const QUESTION: &str = "Where should the master key be kept? A KMS or HSM is recommended, because a stolen disk\n\
                         then does not contain the key.";
 const KEY_FILE_RISK: &str =
     "With a key file, anyone who gets this machine's disk, or a snapshot of it, can read every secret.";
-const BRANCH_KEYS: &str = "Azure allows few calls to a key in an HSM, so this vault uses branch keys. Azure then sees no \
-                           call for each secret. To do without them, add --set VAULT_KMS_BRANCH_KEYS=false.";
 const MODE: &str = "VAULT_KMS_MODE";
 const SECRET_BYTES_MAX: usize = 4_096;
 
@@ -77,16 +72,6 @@ pub(super) fn mode<'a>(args: &InitArgs, draft: &'a Draft) -> Option<&'a str> {
         Some(MasterKey::File) => Some("local"),
         None => draft.get(MODE).or(draft.get("VAULT_KMS_KEY_ID").map(|_| "aws")),
     }
-}
-
-/// Chooses branch keys for a master key that allows few calls, unless the settings decide.
-pub(super) async fn choose_key_mode(layout: &Layout, record: &mut Record) -> anyhow::Result<()> {
-    let is_open = record.draft.get(MODE) == Some("azure") && record.draft.get(KMS_BRANCH_KEYS.name).is_none();
-    if is_open && setup_server::has_low_call_limit(layout, record).await? {
-        record.draft.set(KMS_BRANCH_KEYS.name, "true");
-        record.draft.notes.push(BRANCH_KEYS.to_owned());
-    }
-    Ok(())
 }
 
 fn provider_settings(args: &InitArgs, mode: &str, draft: &mut Draft) -> anyhow::Result<()> {

@@ -11,13 +11,13 @@ use super::draft::Draft;
 use super::files::read_if_present;
 use super::layout::Layout;
 use super::record::{Record, Stage};
-use super::{acme, answers, https, own_name, private_ca};
+use super::{acme, answers, https, key_mode, own_name, private_ca};
 
 /// The prefixes of the options that choose the certificate.
 pub(super) const TLS_OPTIONS: [&str; 3] = ["tls", "acme-", "ca-"];
 /// The prefixes of the options that choose the master key.
 pub(super) const KEY_OPTIONS: [&str; 4] = ["master-key", "kms-", "transit-", "hsm-"];
-const OTHER_OPTIONS: [&str; 6] = ["name", "listen", "allow", "backup-to", "set", "unset"];
+const OTHER_OPTIONS: [&str; 7] = ["name", "listen", "key-mode", "allow", "backup-to", "set", "unset"];
 
 /// Whether [`apply`] handles this option.
 pub(super) fn covers(option: &str) -> bool {
@@ -45,6 +45,7 @@ pub(super) fn apply(args: &InitArgs, layout: &Layout, record: &mut Record) -> an
     }
     listen(args, record);
     let draft = &mut record.draft;
+    key_mode::draft(args, draft)?;
     if args.allow.is_some() {
         answers::allowlist(&mut args.clone(), draft)?;
     }
