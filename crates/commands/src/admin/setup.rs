@@ -1,5 +1,6 @@
 //! `hyperion-vault setup`: guided setup of a login. Its flags and prompts are generated from the server's questions.
 
+mod method;
 mod pki;
 mod project;
 mod ssh;

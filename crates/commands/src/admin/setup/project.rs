@@ -1,15 +1,19 @@
-//! `setup PROVIDER --in PROJECT`: a CI login for one environment, in an auth method that an admin has set up.
+//! `setup PROVIDER --in PROJECT`: a CI login for one environment.
 
 use std::collections::BTreeMap;
 
 use clap::Args;
+use hyperion_vault_admin::Admin;
 use hyperion_vault_api::access::SetupReport;
 use hyperion_vault_api::owners::ProjectLoginRequest;
 use hyperion_vault_core::project_preview::{PREVIEWS_LEVEL, slug};
 use hyperion_vault_core::setup::{BRANCH, LOGIN_ROLE, PREVIEW_TTL, PULL_REQUESTS, Provider, TAG};
 
+use super::method::Method;
 use super::{Flags, answer, flag};
-use crate::failure::{UsageError, with_upgrade_hint};
+use crate::admin::warn;
+use crate::failure::{UsageError, with_admin_hint, with_upgrade_hint};
+use crate::http_status::CONFLICT;
 use crate::project::{IN_PROJECT, Levels, Scope, parse_environment};
 use crate::remote::{Remote, block_on};
 
@@ -62,7 +66,10 @@ pub(super) fn add_login(
         }
         if question.is_for_owners() {
             answers.insert(question.key.to_owned(), answer(question, flags, remote)?.expose().to_owned());
-        } else if question.key != LOGIN_ROLE.key && flags.given.contains_key(question.key) {
+        } else if question.key != LOGIN_ROLE.key
+            && !Method::takes(flags.provider, question.key)
+            && flags.given.contains_key(question.key)
+        {
             let reason =
                 "a project's login has the role of its environment, and uses an existing auth method";
             return Err(UsageError(format!("--{} cannot be used with --in: {reason}", flag(question))).into());
@@ -71,9 +78,44 @@ pub(super) fn add_login(
     // An empty answer selects the default, so it must not affect the login's name.
     answers.retain(|_, answer| !answer.is_empty());
     let provider = flags.provider.name().to_owned();
+    let method = Method::new(flags, answers.get("path").unwrap_or(&provider), remote)?;
     let mut request = ProjectLoginRequest { name: String::new(), environment, level, provider, answers };
     request.name = flags.given.get(LOGIN_ROLE.key).cloned().unwrap_or_else(|| default_name(&request));
-    block_on(async { client.add_project_login(project, &request).await.map_err(with_upgrade_hint) })
+    block_on(add_with_method(&Admin::new(client, warn), project, &request, method))
+}
+
+/// Creates the auth method if the login needs it. A login that is refused leaves no new method behind.
+async fn add_with_method(
+    admin: &Admin,
+    project: &str,
+    request: &ProjectLoginRequest,
+    method: Option<Method>,
+) -> anyhow::Result<SetupReport> {
+    let add = async || admin.client().add_project_login(project, request).await;
+    let Some(method) = method else { return add().await.map_err(with_upgrade_hint) };
+    if method.is_given {
+        if !method.create_or_compare(admin).await.map_err(with_admin_hint)? {
+            return add().await.map_err(with_upgrade_hint);
+        }
+    } else {
+        let first = add().await;
+        let may_lack_method = first.as_ref().is_err_and(|error| error.status() == Some(CONFLICT));
+        if !(may_lack_method && method.create_if_first(admin).await.map_err(with_admin_hint)?) {
+            return first.map_err(with_upgrade_hint);
+        }
+    }
+    match add().await {
+        Ok(mut report) => {
+            report.created.insert(0, method.description());
+            Ok(report)
+        }
+        Err(error) => {
+            if let Err(cause) = admin.disable_auth_method(&method.path).await {
+                warn(&format!("the new auth method {} remains: {cause}", method.path));
+            }
+            Err(with_upgrade_hint(error))
+        }
+    }
 }
 
 /// Differs for each kind of job, so that one environment can have a login for each.
