@@ -144,6 +144,8 @@ impl Proposer {
                 WriteResult::NotLeader => submission.may_be_written = was_maybe_written,
                 WriteResult::Unknown if submission.is_repeatable => {}
                 WriteResult::Unknown => return Err(ProposeError::NoQuorum),
+                // This error leaves the outcome open too, and names the cause.
+                WriteResult::Failed(ProposeError::Halted) => return Err(ProposeError::Halted),
                 WriteResult::Failed(_) if was_maybe_written => return Err(ProposeError::NoQuorum),
                 WriteResult::Failed(error) => return Err(error),
             }
