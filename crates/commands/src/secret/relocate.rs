@@ -207,8 +207,7 @@ async fn names(client: &Client, prefix: &str) -> anyhow::Result<BTreeSet<String>
     Ok(listed.into_iter().map(|secret| secret.name).collect())
 }
 
-/// A secret takes several KMS calls, so concurrent requests can use up a quota without finishing any. The rest are then
-/// sent one at a time.
+/// The first secret goes alone, so that a refusal of the whole folder changes nothing.
 async fn relocate_all<'a>(
     client: &Client,
     pairs: &'a [(String, String)],
@@ -218,12 +217,20 @@ async fn relocate_all<'a>(
     let request = async |(from, to): &'a (String, String)| {
         relocate_one(client, from, to, operation).await.inspect(|()| done.borrow_mut().extend([from]))
     };
-    match bulk::run(pairs, &request).await {
-        Err(failed) if bulk::is_kms_failure(&failed.error) => {}
-        result => return result.map(drop),
+    let failure = |item, error| BulkError { item, error, succeeded: done.borrow().len() };
+    let Some((first @ (from, to), rest)) = pairs.split_first() else { return Ok(()) };
+    request(first).await.map_err(|error| failure(first, error))?;
+    // A secret that cannot leave its mount may depend on a later one, which must then stay too.
+    let may_change_mount = FullPath::is_full(from) || FullPath::is_full(to);
+    if !may_change_mount
+        && let Err(failed) = bulk::run(rest, &request).await
+        // A secret takes several KMS calls, so concurrent requests can use up a quota without finishing any.
+        && !bulk::is_kms_failure(&failed.error)
+    {
+        return Err(failure(failed.item, failed.error));
     }
-    for item in pairs.iter().filter(|(from, _)| !done.borrow().contains(from)) {
-        request(item).await.map_err(|error| BulkError { item, error, succeeded: done.borrow().len() })?;
+    for item in rest.iter().filter(|(from, _)| !done.borrow().contains(from)) {
+        request(item).await.map_err(|error| failure(item, error))?;
     }
     Ok(())
 }

@@ -29,3 +29,16 @@ async fn finds_copies_and_moves() {
     assert_eq!(read_value(&vault, "app/shop").await, "three");
     expect_code(&run(&vault, &["secret", "mv", "no/such", "a"]), 3, "no such secret");
 }
+
+/// Concurrent requests moved the later secrets although the first was refused.
+#[test]
+fn a_refusal_of_the_first_secret_moves_no_other() {
+    let vault = Vault::start(&[]);
+    for number in 0..5 {
+        run_piped(&vault, &["secret", "put", &format!("app/key-{number}")], "value");
+    }
+    let policy = r#"path "secret/data/app/key-0" { capabilities = ["deny"] }"#;
+    expect_code(&run_piped(&vault, &["write", "sys/policies/acl/hidden", "policy=-"], policy), 0, "");
+    expect_code(&run(&vault, &["secret", "mv", "app/", "moved/"]), 1, "failed at app/key-0 (0 of 5 done)");
+    expect_code(&run(&vault, &["secret", "get", "app/key-4"]), 0, "value");
+}
