@@ -2,7 +2,8 @@
 
 use anyhow::ensure;
 use hyperion_vault_server::config::settings_table::{
-    AZURE_KEY, DATA_DIR, DB_PATH, GCP_KMS_KEY, KMS_KEY_ID, KMS_MODE, NODE_ID, PEERS, READ_AUTH, TLS_NAMES,
+    AZURE_KEY, DATA_DIR, DB_PATH, GCP_KMS_KEY, KMS_BRANCH_KEYS, KMS_KEY_ID, KMS_MODE, NODE_ID, PEERS,
+    READ_AUTH, TLS_NAMES,
 };
 use hyperion_vault_server::preflight;
 
@@ -55,6 +56,9 @@ pub(super) fn apply(args: &InitArgs, layout: &Layout, record: &mut Record) -> an
     }
     if let Some(kind) = new.master_key.filter(|_| differs(&["master-key"])) {
         remove_other_providers(kind, &mut record.draft);
+        if kind == MasterKey::File {
+            record.options.key_mode = None;
+        }
     }
     if differs(&KEY_OPTIONS) {
         master_key::draft(&mut new, layout, &mut record.draft)?;
@@ -103,6 +107,9 @@ fn remove_other_providers(kind: MasterKey, draft: &mut Draft) {
         MasterKey::File => "VAULT_LOCAL_",
     };
     draft.remove(&Vec::from_iter(MASTER_KEY.into_iter().filter(|prefix| !prefix.starts_with(own))));
+    if kind == MasterKey::File {
+        draft.remove(&[KMS_BRANCH_KEYS.name]);
+    }
 }
 
 fn is_open(option: &str, record: &Record, has_data: bool) -> bool {
@@ -169,5 +176,15 @@ mod tests {
         }
         remove_other_providers(MasterKey::Transit, &mut draft);
         assert_eq!(Vec::from_iter(draft.settings.keys()), ["VAULT_TRANSIT_CA_FILE"]);
+    }
+
+    #[test]
+    fn key_file_ends_branch_keys() {
+        let mut draft = Draft::default();
+        draft.set(KMS_BRANCH_KEYS.name, "true");
+        remove_other_providers(MasterKey::Aws, &mut draft);
+        assert_eq!(draft.get(KMS_BRANCH_KEYS.name), Some("true"));
+        remove_other_providers(MasterKey::File, &mut draft);
+        assert_eq!(draft.get(KMS_BRANCH_KEYS.name), None);
     }
 }
