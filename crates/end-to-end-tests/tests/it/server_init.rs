@@ -4,10 +4,12 @@ mod change;
 mod clouds;
 mod growth;
 mod issuers;
+mod key_modes;
 mod kit;
 mod machine;
 mod refusals;
 mod repairs;
+mod team_page;
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};

@@ -1,6 +1,6 @@
 //! CLI behavior on a terminal, in scripts and as a process wrapper.
 
-mod admin;
+pub(crate) mod admin;
 mod check_and_set;
 mod compose;
 mod consistency;
@@ -107,15 +107,22 @@ fn run_in_pty(vault: &Vault, words: &[&str], replies: &[(&str, &str)]) -> (Optio
 
 /// Runs a shell command line on a pseudo-terminal.
 pub(crate) fn shell_in_pty(vault: &Vault, line: &str, replies: &[(&str, &str)]) -> (Option<i32>, String) {
-    let mut script = command(vault, &[]);
-    let environment: Vec<_> =
-        script.get_envs().map(|(name, value)| (name.to_owned(), value.unwrap().to_owned())).collect();
-    script = prerequisite::command("script");
+    in_pty(&command(vault, &[]), line, replies)
+}
+
+/// Like [`shell_in_pty`], with the variables and the directory of `like`.
+pub(crate) fn in_pty(like: &Command, line: &str, replies: &[(&str, &str)]) -> (Option<i32>, String) {
+    let environment = like.get_envs().map(|(name, value)| (name, value.unwrap()));
+    let mut script = prerequisite::command("script");
     script
         .args(["--quiet", "--return", "--flush", "--command", line, "/dev/null"])
         .env_clear()
         .envs(environment);
-    script.current_dir(vault.home()).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+    script
+        .current_dir(like.get_current_dir().unwrap())
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null());
     let mut child = script.spawn().unwrap();
     let (mut keys, mut screen) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
     let mut transcript = Vec::new();

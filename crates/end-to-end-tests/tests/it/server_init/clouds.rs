@@ -104,16 +104,16 @@ impl Cloud {
 }
 
 /// The lines of `vault.env` that lead to the stand-ins. The options choose the key and the destination.
-fn endpoints(mut settings: Vec<(&str, String)>) -> String {
+pub(super) fn endpoints(mut settings: Vec<(&str, String)>) -> String {
     settings.retain(|(name, _)| name.ends_with("_HOST") || name.ends_with("_ENDPOINT"));
     lines(&settings)
 }
 
-fn lines(settings: &[(&str, String)]) -> String {
+pub(super) fn lines(settings: &[(&str, String)]) -> String {
     Vec::from_iter(settings.iter().map(|(name, value)| format!("{name}='{value}'\n"))).concat()
 }
 
-fn settings_of(machine: &Machine) -> String {
+pub(super) fn settings_of(machine: &Machine) -> String {
     fs::read_to_string(machine.file("vault.env")).unwrap()
 }
 
@@ -232,26 +232,6 @@ async fn cluster_moves_from_google_to_azure_and_is_rebuilt() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cluster_moves_from_azure_to_google_and_is_rebuilt() {
     whole_life(Cloud::azure().await, Cloud::google().await).await;
-}
-
-#[test]
-fn chooses_branch_keys_only_for_a_key_in_an_hsm() {
-    let azure = Azure::start();
-    let version = azure.create_key("hardware", "RSA-HSM");
-    let machine = Machine::new();
-    machine.write("vault.env", &endpoints(azure.environment()));
-    let plan = |key: &str, more: &str| {
-        machine.expect_unchanged(&format!("--master-key=azure --kms-key={key} --dry-run {more}"), 0, "")
-    };
-    let key = azure.key_url("hardware");
-    let printed = plan(&format!("{}/{version}", key.to_uppercase()), "");
-    for part in
-        [&format!("{key}\n"), "VAULT_KMS_BRANCH_KEYS=true", "uses branch keys", "not tied to one version"]
-    {
-        assert!(printed.contains(part), "{part}: {printed}");
-    }
-    assert!(!plan(&key, "--set=VAULT_KMS_BRANCH_KEYS=false").contains("branch keys"));
-    assert!(!plan(&azure.key_url("master"), "").contains("BRANCH_KEYS"));
 }
 
 /// Regression: some steps waited 1.5 s for a token, and one as long as a call may take. Slow because each process of the

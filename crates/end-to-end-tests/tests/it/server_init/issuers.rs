@@ -15,12 +15,17 @@ fn trusting(pem: &[u8]) -> Client {
     Client::builder().no_proxy().tls_certs_only([Certificate::from_pem(pem).unwrap()]).build().unwrap()
 }
 
+/// The root of the certificates that Pebble issues.
+pub(super) async fn root_of(pebble: &Pebble) -> String {
+    let root = trusting(&fs::read(&pebble.ca_file).unwrap()).get(&pebble.root_url).send().await.unwrap();
+    root.text().await.unwrap()
+}
+
 #[tokio::test]
 async fn pinned_clients_outlast_a_move_to_acme_and_back() {
     let pebble = Pebble::start(json!({})).await;
     let machine = Machine::new();
-    let root = trusting(&fs::read(&pebble.ca_file).unwrap()).get(&pebble.root_url).send().await.unwrap();
-    machine.write("public.crt", &root.text().await.unwrap());
+    machine.write("public.crt", &root_of(&pebble).await);
     let printed = outcome(&mut machine.init(""), 0, "");
     let server = machine.start(&printed, "ca.crt").await;
     let token = server.accept("ada", &printed).await;

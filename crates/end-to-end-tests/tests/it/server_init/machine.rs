@@ -18,7 +18,7 @@ use crate::vault::expect;
 
 /// The settings file and the start command must both quote this name.
 const DIRECTORY: &str = "team's $vault";
-const PASSWORD: &str = "chosen-at-the-link";
+pub(super) const PASSWORD: &str = "chosen-at-the-link";
 
 pub(super) struct Machine {
     pub(super) home: TempDir,
@@ -45,7 +45,7 @@ impl Machine {
         self.write("vault.env", &(fs::read_to_string(self.file("vault.env")).unwrap() + lines));
     }
 
-    fn command(&self, program: &str) -> Command {
+    pub(super) fn command(&self, program: &str) -> Command {
         let mut command = Command::new(program);
         command.env_clear().env("PATH", "/usr/bin:/bin").env("AWS_EC2_METADATA_DISABLED", "true");
         command.env("HOME", self.home.path()).current_dir(&self.home).stdin(Stdio::null());

@@ -2,11 +2,12 @@
 
 mod auth;
 mod backup_levels;
-mod ci_jobs;
+pub(crate) mod ci_jobs;
 mod concurrent;
 mod daily;
 mod database;
 mod environments;
+mod first_ci_login;
 mod first_week;
 mod full_paths;
 mod gitlab_pipelines;

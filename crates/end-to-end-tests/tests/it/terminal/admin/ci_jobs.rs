@@ -22,7 +22,7 @@ mkdir -p temp "release/$name" && cd release && cp "$1" .
 printf '#!/bin/sh\nexec "%s" "$@"' "$0" > "$name/hyperion-vault"
 tar -czf "$name.tar.gz" "$name" && sha256sum "$name.tar.gz" > SHA256SUMS"#;
 
-pub(super) struct Runner {
+pub(crate) struct Runner {
     home: TempDir,
     token_url: String,
 }
@@ -33,7 +33,7 @@ impl Runner {
         Runner::issuing(move |audience| github.github_token(&issuer, audience))
     }
 
-    pub(super) fn issuing(id_token: impl Fn(&str) -> String + Send + 'static) -> Runner {
+    pub(crate) fn issuing(id_token: impl Fn(&str) -> String + Send + 'static) -> Runner {
         ["curl", "jq"].into_iter().for_each(require_program);
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let token_url = format!("http://{}/token?api-version=2.0", listener.local_addr().unwrap());
@@ -55,7 +55,7 @@ impl Runner {
         runner
     }
 
-    pub(super) fn step(&self, script: &Value, variables: &Value) -> Command {
+    pub(crate) fn step(&self, script: &Value, variables: &Value) -> Command {
         let (mut bash, home) = (Command::new("bash"), self.home.path());
         bash.args(["-ec", script.as_str().unwrap()]).current_dir(home).env_clear();
         bash.env("PATH", "/usr/bin:/bin").env("HOME", home).env("RUNNER_TEMP", home.join("temp"));
@@ -84,7 +84,7 @@ impl Runner {
     }
 }
 
-pub(super) fn yaml(text: &str) -> Value {
+pub(crate) fn yaml(text: &str) -> Value {
     let convert = "import json, sys, yaml; print(json.dumps(yaml.safe_load(sys.argv[1])))";
     let output = validator("python").args(["-c", convert, text]).output().unwrap();
     expect_code(&output, 0, "");

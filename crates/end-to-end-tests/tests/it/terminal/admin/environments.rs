@@ -1,6 +1,5 @@
 //! `init`, `env` and `run -e`.
 
-use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use serde_json::json;
