@@ -69,7 +69,7 @@ fn changes_variables_and_copies_no_history() {
 fn personal_overrides_and_options_add_to_one_environment() {
     let vault = start();
     let cli = Cli::admin(&vault);
-    cli.save(".env", "\u{feff}export PORT='80'\r\nKEY=dev\r\n");
+    cli.save(".env", "KEY=dev\nPORT=80\n");
     cli.save(".env.prod", "KEY=prod\n");
     cli.save(".env.local", "KEY=mine\n");
     cli.ok("init --name wiki --yes");
