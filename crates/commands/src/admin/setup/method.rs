@@ -5,6 +5,7 @@ use hyperion_vault_admin::{Admin, AuthTuning, Body};
 use hyperion_vault_core::setup::Provider;
 
 use super::{Flags, answer};
+use crate::failure::UsageError;
 use crate::remote::Remote;
 
 const ISSUER: &str = "issuer";
@@ -15,8 +16,9 @@ pub(super) struct Method {
     pub(super) path: String,
     issuer: String,
     ca: String,
-    /// Whether an option describes the issuer.
+    /// Whether an option names the issuer.
     pub(super) is_given: bool,
+    provider: Provider,
 }
 
 impl Method {
@@ -25,6 +27,9 @@ impl Method {
         if !Method::takes(flags.provider, ISSUER) {
             return Ok(None);
         }
+        let is_given = flags.given.contains_key(ISSUER);
+        let message = "--server-ca-file needs --issuer, the address of that server";
+        ensure!(is_given || !flags.given.contains_key(CA), UsageError(message.to_owned()));
         let text = |key: &str| -> anyhow::Result<String> {
             let question = flags.provider.questions().iter().find(|question| question.key == key);
             let question = question.with_context(|| format!("the setup has no question about the {key}"))?;
@@ -37,7 +42,8 @@ impl Method {
             path: path.trim().trim_end_matches('/').to_owned(),
             issuer: text(ISSUER)?,
             ca: text(CA)?,
-            is_given: [ISSUER, CA].iter().any(|key| flags.given.contains_key(key)),
+            is_given,
+            provider: flags.provider,
         }))
     }
 
@@ -47,12 +53,14 @@ impl Method {
     }
 
     /// Creates the method for the default issuer, unless the caller cannot, or may have meant another method. If the
-    /// vault trusts the team's own GitLab, a forgotten --path must not admit a project of the same name at gitlab.com.
+    /// team runs its own server, the public one must not admit a stranger's project of the same name.
     pub(super) async fn create_if_first(&self, admin: &Admin) -> anyhow::Result<bool> {
         let is_first = admin.auth_methods().await.is_ok_and(|methods| {
             methods.iter().all(|method| method.kind != "jwt" && method.path != self.path)
         });
         if is_first {
+            let message = format!("name your GitLab with --issuer, such as --issuer {}", self.issuer);
+            ensure!(!matches!(self.provider, Provider::GitLab), UsageError(message));
             self.create(admin).await?;
         }
         Ok(is_first)

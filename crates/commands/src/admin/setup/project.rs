@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::Context;
 use clap::Args;
 use hyperion_vault_admin::Admin;
 use hyperion_vault_api::access::SetupReport;
@@ -70,8 +71,7 @@ pub(super) fn add_login(
             && !Method::takes(flags.provider, question.key)
             && flags.given.contains_key(question.key)
         {
-            let reason =
-                "a project's login has the role of its environment, and uses an existing auth method";
+            let reason = "a project's login has the role of its environment";
             return Err(UsageError(format!("--{} cannot be used with --in: {reason}", flag(question))).into());
         }
     }
@@ -84,7 +84,8 @@ pub(super) fn add_login(
     block_on(add_with_method(&Admin::new(client, warn), project, &request, method))
 }
 
-/// Creates the auth method if the login needs it. A login that is refused leaves no new method behind.
+/// Creates the auth method if the login needs it. If the login is then refused, the method stays: it admits nobody
+/// yet, and another setup may be using it.
 async fn add_with_method(
     admin: &Admin,
     project: &str,
@@ -104,18 +105,11 @@ async fn add_with_method(
             return first.map_err(with_upgrade_hint);
         }
     }
-    match add().await {
-        Ok(mut report) => {
-            report.created.insert(0, method.description());
-            Ok(report)
-        }
-        Err(error) => {
-            if let Err(cause) = admin.disable_auth_method(&method.path).await {
-                warn(&format!("the new auth method {} remains: {cause}", method.path));
-            }
-            Err(with_upgrade_hint(error))
-        }
-    }
+    let created = method.description();
+    let added = add().await.map_err(with_upgrade_hint);
+    let mut report = added.with_context(|| format!("created {created}, but not the login"))?;
+    report.created.insert(0, created);
+    Ok(report)
 }
 
 /// Differs for each kind of job, so that one environment can have a login for each.

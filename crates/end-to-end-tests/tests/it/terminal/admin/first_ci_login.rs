@@ -17,8 +17,9 @@ fn an_admins_first_login_for_a_project_creates_the_auth_method() {
     let issuer = JwtIssuer::generate().serve();
     admin.ok("project create shop -e dev,prod --yes");
     let setup = "setup github --repository org/shop --in shop --read";
-    admin.expect(&format!("{setup} absent --issuer {issuer}"), 3, "no such environment");
-    assert!(!admin.ok("auth list").contains("github"), "a refused login must leave no method");
+    admin.expect(&format!("{setup} absent --path kept --issuer {issuer}"), 3, "but not the login");
+    assert!(admin.ok("auth list").contains("kept"), "another setup may be using the method");
+    admin.expect(&format!("{setup} prod --server-ca-file absent.pem"), 2, "needs --issuer");
 
     admin.expect(&format!("{setup} prod --issuer {issuer}"), 0, &format!("github, which trusts {issuer}"));
     admin.ok(&format!("{setup} dev --issuer {issuer}"));
@@ -57,7 +58,7 @@ fn scripted_vault(answers: Vec<(u16, Value)>) -> (String, Receiver<String>) {
 fn the_default_issuer_is_trusted_only_if_no_other_is() {
     let vault = start();
     let admin = Cli::admin(&vault);
-    let setup = "setup gitlab --project org/shop --in shop --read prod --address";
+    let setup = "setup github --repository org/shop --in shop --read prod --address";
     let missing = (409, json!({"error": "no auth method is configured"}));
     let methods = |kind: &str| (200, json!({"data": {"ours/": {"type": kind}}}));
     let done = (200, json!({}));
@@ -65,9 +66,15 @@ fn the_default_issuer_is_trusted_only_if_no_other_is() {
 
     let (address, requests) =
         scripted_vault(vec![missing.clone(), methods("userpass"), done.clone(), done, report]);
-    admin.expect(&format!("{setup} {address}"), 0, "gitlab, which trusts https://gitlab.com");
+    let issuer = "https://token.actions.githubusercontent.com";
+    admin.expect(&format!("{setup} {address}"), 0, &format!("github, which trusts {issuer}"));
     let config = requests.try_iter().nth(3).unwrap();
-    assert!(config.contains("/v1/auth/gitlab/config") && config.contains("https://gitlab.com"), "{config}");
+    assert!(config.contains("/v1/auth/github/config") && config.contains(issuer), "{config}");
+
+    // Many teams run their own GitLab.
+    let (address, _requests) = scripted_vault(vec![missing.clone(), methods("userpass")]);
+    let gitlab = format!("setup gitlab --project org/shop --in shop --read prod --address {address}");
+    admin.expect(&gitlab, 2, "name your GitLab with --issuer");
 
     for answer in [methods("jwt"), (403, json!({"errors": ["permission denied"]}))] {
         let (address, _requests) = scripted_vault(vec![missing.clone(), answer]);
