@@ -1,5 +1,6 @@
 //! A cluster that runs the binary of an earlier release is upgraded one node at a time, under write load.
 
+mod checklist;
 mod other_cli;
 mod request_rules;
 
@@ -36,8 +37,16 @@ fn start_writers(cluster: &Cluster) -> Writers {
 }
 
 async fn upgrade(cluster: &mut Cluster, id: u64) {
+    restart_with(cluster, id, executable::path()).await;
+}
+
+async fn downgrade(cluster: &mut Cluster, id: u64) {
+    restart_with(cluster, id, &test_env::released_binary()).await;
+}
+
+async fn restart_with(cluster: &mut Cluster, id: u64, program: &str) {
     assert_eq!(cluster.terminate(id).await.code(), Some(0));
-    executable::path().clone_into(&mut cluster.node(id).program);
+    program.clone_into(&mut cluster.node(id).program);
     sleep(LOAD).await;
     cluster.start_node(id).await;
     cluster.wait_voter(id).await;
@@ -72,6 +81,34 @@ async fn locks_out_no_reader_with_a_token() {
     let mut cluster = Cluster::prepare(3);
     cluster.nodes.values_mut().for_each(|node| node.program = test_env::released_binary());
     super::protection::upgrade_beside_readers(cluster).await;
+}
+
+/// The release opens the state, log and snapshots that this build wrote, after a clean stop and after a crash.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs VAULT_RELEASED_BINARY: cargo xtask soak"]
+async fn goes_back_before_the_last_node() {
+    let mut cluster = start_released().await;
+    let writers = start_writers(&cluster);
+    upgrade(&mut cluster, 1).await;
+    upgrade(&mut cluster, 2).await;
+    // This build then creates all of the node's files.
+    cluster.kill(2);
+    cluster.wipe(2);
+    cluster.start_node(2).await;
+    cluster.wait_voter(2).await;
+    // More than the log keeps.
+    let large = create_many(&cluster.client(), "large", 20, 1, 1_000_000).await;
+    cluster.kill(1);
+    cluster.node(1).program = test_env::released_binary();
+    cluster.start_node(1).await;
+    cluster.wait_voter(1).await;
+    downgrade(&mut cluster, 2).await;
+    for node in cluster.nodes.values() {
+        assert!(!node.data_dir().join("vault.damaged").exists(), "a node repaired its files: {}", node.log());
+    }
+    let written = writers.stop().await;
+    written.expect_no_failure();
+    cluster.expect_equal_state_in_batches(&written.merge(large), 4).await;
 }
 
 /// Each release leads in turn. It rebuilds a node of the other from a snapshot, and hands over to it with its own vote.
