@@ -20,7 +20,6 @@ pub(super) async fn assert_usable(
     login: &Value,
     is_restored: bool,
 ) {
-    assert_verdicts(vault).await;
     let job = send(vault, ADMIN, "POST auth/github/login", login.clone(), 200).await;
     let job = job["auth"]["client_token"].as_str().unwrap();
     let [ada, alan, bob, reviewer, former] =
@@ -51,13 +50,13 @@ pub(super) async fn assert_usable(
 }
 
 /// Bob read these with his other login, before the renames and the move. An admin has confirmed the change of `KEY`.
-/// The records have no IDs of secrets, so what else he saw is unknown.
-async fn assert_verdicts(vault: &Vault) {
+/// If the records have no IDs of secrets, what else he saw is unknown.
+pub(super) async fn assert_verdicts(vault: &Vault, has_secret_ids: bool, is_restored: bool) {
     let preview = json!({"name": "userpass/bob"});
     let report = vault.expect(Method::POST, "/v1/admin/people/confirm", preview, 200).await;
     let verdicts = report["exposure"]["verdicts"].as_array().unwrap().iter();
     let found = verdicts.map(|it| json!([it["id"], it["key"], it["verdict"], it["settled"]]));
-    let expected = json!([
+    let mut expected = json!([
         ["/secret/depot/base", null, "unknown", false],
         ["/secret/depot/base", "HOST", "unchanged", false],
         ["/secret/depot/live", null, "unknown", false],
@@ -65,5 +64,10 @@ async fn assert_verdicts(vault: &Vault) {
         ["/secret/platform/common", null, "unknown", false],
         ["/secret/platform/common", "REGION", "unchanged", false],
     ]);
+    if has_secret_ids {
+        // The replay repeats his read of this secret, so that his reads of it span the restore.
+        let spans_restore = |verdict: &Value| is_restored && verdict[0] == "/secret/platform/common";
+        expected.as_array_mut().unwrap().retain(|verdict| verdict[2] != "unknown" || spans_restore(verdict));
+    }
     assert_eq!(Value::from_iter(found), expected, "{report}");
 }

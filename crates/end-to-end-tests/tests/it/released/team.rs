@@ -51,6 +51,9 @@ pub(super) struct Team {
     pub(super) iam_users: BTreeMap<String, BTreeSet<(String, String)>>,
     /// The login of a pull request's job. Absent for releases without the project [`depot`].
     pub(super) preview_login: Option<Value>,
+    /// Whether the release recorded the IDs of the secrets that were read, as those from 0.9.0 on do.
+    #[serde(default)]
+    pub(super) has_secret_ids: bool,
 }
 
 /// A webhook receiver and an AWS account, at the addresses that the vault has stored.
@@ -159,6 +162,7 @@ pub(super) async fn log_in(vault: &Vault, name: &str) -> Value {
 async fn assert_usable(manifest: &Manifest, vault: &Vault, services: &Services, is_restored: bool) {
     let team = manifest.team.as_ref().unwrap();
     if let Some(login) = &team.preview_login {
+        depot::assert_verdicts(vault, team.has_secret_ids, is_restored).await;
         depot::assert_usable(vault, &manifest.tokens, login, is_restored).await;
     }
     assert_owner_manages(vault, &manifest.tokens).await;

@@ -145,8 +145,8 @@ async fn add_project(script: &mut Script<'_>) {
     for (path, body) in [
         ("settings", json!({"expand": true, "mask": true})),
         ("request-rules", json!({"environment": "dev", "enabled": true, "requesters": "support"})),
-        ("request-rules", for_prod),
         ("destinations", json!({"name": "desk", "is_chosen": true})),
+        ("request-rules", for_prod),
     ] {
         script.send_as("ada", &format!("POST admin/projects/desk/{path}"), body).await;
     }

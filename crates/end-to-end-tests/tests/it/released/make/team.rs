@@ -54,7 +54,7 @@ pub(super) async fn record(release: &Path) {
 }
 
 async fn fill(script: &mut Script<'_>, services: &Services) -> Team {
-    let mut team = Team::default();
+    let mut team = Team { has_secret_ids: true, ..Team::default() };
     let issuer = JwtIssuer::generate();
     depot::acknowledge_gap(script).await;
     add_people(script).await;
