@@ -21,9 +21,12 @@ async fn an_undo_restores_every_environment() {
     let undo = async |change: &Value| {
         let request = json!({"project": "shop", "change": change["id"], "allow_broken": true});
         let plan = shop.0.send(UNDO, request, 200).await;
-        // Only the layer need not have resolved before the change, so only it can object to the undo.
+        // A rename onto an inherited name takes over the references to it, and its undo objects to handing them back.
+        let took_over = change["notes"].to_string().contains("one will override the other");
+        let hands_back = |sentence: &str| took_over && sentence.ends_with("rename it in both");
+        // Otherwise only the layer can object, because it need not have resolved before the change.
         let mut broken = plan["broken"].as_array().unwrap().iter().filter_map(Value::as_str);
-        assert!(broken.all(|sentence| sentence.starts_with("it would break shop/base:")), "{plan}");
+        assert!(broken.all(|it| it.starts_with("it would break shop/base:") || hands_back(it)), "{plan}");
         plan
     };
     for _ in 0..test_env::rounds(ROUNDS) {
