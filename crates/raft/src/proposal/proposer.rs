@@ -91,8 +91,11 @@ impl Proposer {
                 // The original entry arrived in a snapshot, so its outcome is unknown here.
                 Err(ProposeError::NoQuorum)
             }
+            // Both errors leave the outcome open. A halt can first show as a loss of leadership.
+            Ok(Err(ProposeError::NoQuorum)) | Err(_) if self.consensus.fault().is_some() => {
+                Err(ProposeError::Halted)
+            }
             Ok(result) => result,
-            Err(_) if self.consensus.fault().is_some() => Err(ProposeError::Halted),
             Err(_) if submission.may_be_written => Err(ProposeError::NoQuorum),
             Err(_) => Err(ProposeError::NoLeader),
         }
@@ -144,8 +147,6 @@ impl Proposer {
                 WriteResult::NotLeader => submission.may_be_written = was_maybe_written,
                 WriteResult::Unknown if submission.is_repeatable => {}
                 WriteResult::Unknown => return Err(ProposeError::NoQuorum),
-                // This error leaves the outcome open too, and names the cause.
-                WriteResult::Failed(ProposeError::Halted) => return Err(ProposeError::Halted),
                 WriteResult::Failed(_) if was_maybe_written => return Err(ProposeError::NoQuorum),
                 WriteResult::Failed(error) => return Err(error),
             }
