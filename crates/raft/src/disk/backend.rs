@@ -72,9 +72,8 @@ impl CountedBackend {
         Ok(backend)
     }
 
-    /// Continues with the throttle and the gate of the file that this one replaces.
-    pub(crate) fn with(self, throttle: Arc<WriteThrottle>, gate: WriteGate) -> CountedBackend {
-        CountedBackend { throttle, gate, ..self }
+    pub(crate) fn with_throttle(self, throttle: Arc<WriteThrottle>) -> CountedBackend {
+        CountedBackend { throttle, ..self }
     }
 
     /// Returns the shared throttle for writes to this file.

@@ -8,7 +8,7 @@ use redb::{Database, ReadableDatabase, StorageBackend};
 
 use super::{Chunks, StateFile, open_rows, write_progress};
 use crate::disk::header::{self, NODE_TABLE};
-use crate::disk::{CountedBackend, DatabaseFile, StateReplacement};
+use crate::disk::{CountedBackend, DatabaseFile, StateReplacement, WriteGate};
 use crate::fault::Fault;
 
 /// Holds the number of the last completed compaction request, as a big-endian `u64`.
@@ -22,13 +22,20 @@ pub(crate) struct Rewrite {
     pub(crate) cache_bytes: usize,
 }
 
+struct NewFile {
+    database: Database,
+    gate: WriteGate,
+    /// A second handle of the file.
+    reader: Box<dyn StorageBackend>,
+}
+
 impl StateFile {
     /// Switches to a copy of the file. After the inner error, the old file is unchanged and still in use.
     pub(in crate::state) fn rewrite(&mut self, rewrite: Rewrite) -> Result<Result<(), String>, Fault> {
         let health = self.health();
         let bytes = self.stats.state_file_bytes.get();
         let _writing = health.lock_file();
-        let (database, reader) = match self.copy_and_rename(&rewrite) {
+        let NewFile { database, gate, reader } = match self.copy_and_rename(&rewrite) {
             Ok(copy) => copy,
             Err(error) => {
                 self.stats.state_file_bytes.set(bytes);
@@ -37,20 +44,19 @@ impl StateFile {
         };
         rewrite.file.sync_name().map_err(|error| Fault::State(error.to_string()))?;
         health.set_reader(reader);
+        self.gate = gate;
         self.replaced.push((mem::replace(&mut self.database, database), mem::take(&mut self.users)));
         self.durable.table = open_rows(&self.database, &self.health, &self.users)?;
         Ok(Ok(()))
     }
 
-    /// Returns the new database, and a second handle of its file.
-    fn copy_and_rename(
-        &self,
-        rewrite: &Rewrite,
-    ) -> Result<(Database, Box<dyn StorageBackend>), Box<dyn Error>> {
+    fn copy_and_rename(&self, rewrite: &Rewrite) -> Result<NewFile, Box<dyn Error>> {
         let identity = header::read(&self.database, DatabaseFile::State)?.ok_or("it has no header")?;
         let storage =
             CountedBackend::new(rewrite.file.open()?, DatabaseFile::State, Arc::clone(&self.stats))?;
-        let storage = storage.with(self.throttle(), self.gate.clone());
+        let storage = storage.with_throttle(self.throttle());
+        // The copy has its own, so that its failure leaves the old file writable.
+        let gate = storage.gate();
         let database =
             redb::Builder::new().set_cache_size(rewrite.cache_bytes).create_with_backend(storage)?;
         let mut chunks = Chunks::new(&database, &self.throttle);
@@ -66,7 +72,7 @@ impl StateFile {
         transaction.commit()?;
         let reader = rewrite.file.open()?;
         rewrite.file.rename()?;
-        Ok((database, reader))
+        Ok(NewFile { database, gate, reader })
     }
 
     /// Whether a flush would release the space of a replaced file.
