@@ -29,7 +29,7 @@ async fn an_undo_restores_every_environment() {
         assert!(broken.all(|it| it.starts_with("it would break shop/base:") || hands_back(it)), "{plan}");
         plan
     };
-    for _ in 0..test_env::rounds(ROUNDS) {
+    for round in 0..test_env::rounds(ROUNDS) {
         let before = snapshot(&shop).await;
         let change = loop {
             let edits = Vec::from_iter((0..rng.usize(1..5)).map(|_| random_edit(&mut rng)));
@@ -51,10 +51,12 @@ async fn an_undo_restores_every_environment() {
             continue;
         }
         let edited = rng.choice(ENVIRONMENTS).unwrap();
-        shop.change(&[set(edited, "LATER", "1")], 200).await;
+        // A rollback among the edits may have brought back the variable of an earlier round.
+        let later = format!("LATER_{round}");
+        shop.change(&[set(edited, &later, "1")], 200).await;
         let undone = undo(&change).await;
         // This is refused if the undo took the variable along.
-        shop.change(&[remove(edited, "LATER")], 200).await;
+        shop.change(&[remove(edited, &later)], 200).await;
         assert_eq!(snapshot(&shop).await, before, "{change}");
         if rng.bool() {
             undo(&undone).await;
