@@ -33,6 +33,8 @@ const REWIND_RUNS_PERCENT: u64 = 40;
 const FAULT_PHASE: Duration = Duration::from_secs(10);
 /// The limit for each phase without faults.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
+/// The setup is about eighty requests in sequence, each of which can take a second on slow links.
+const SETUP_TIMEOUT: Duration = Duration::from_secs(120);
 /// The limit for recovering from the faults. It includes the 60 s of `NodeConfig::rebuild_wait`, which a removed node
 /// spends in full before it restarts if it cannot read its files.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
@@ -111,7 +113,7 @@ async fn phases(main: &Arc<Process>) -> Result<(), String> {
     cluster.set_branch_keys(branch_keys);
     let workload = Workload::new(&cluster);
     in_time(&cluster, "forming the cluster", all_serve(&cluster, &workload)).await?;
-    in_time(&cluster, "mounting the engines", workload.mount_engines()).await?;
+    within(SETUP_TIMEOUT, &cluster, "mounting the engines", workload.mount_engines()).await?;
     in_time(&cluster, "replicating the mounts", all_serve(&cluster, &workload)).await?;
     main.spawn(keep_comparing(Arc::clone(&cluster)));
 
