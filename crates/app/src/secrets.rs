@@ -110,6 +110,7 @@ pub struct Secrets {
     /// Retention period for soft-deleted secrets.
     deleted_retention: Seconds,
     resolved: resolved::Caches,
+    denying_policies: move_copy::DenyingPolicies,
 }
 
 impl OpenedSecret {
@@ -145,6 +146,7 @@ impl Secrets {
             engines: None,
             deleted_retention: DELETED_RETENTION_DEFAULT,
             resolved: resolved::Caches::default(),
+            denying_policies: move_copy::DenyingPolicies::default(),
         }
     }
 

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use crate::error::AppError;
 use crate::mounts::served_version;
 use crate::ports::View;
-use crate::state::derived::{DerivedCache, Recording};
+use crate::state::derived::DerivedCache;
 use crate::state::grants::GrantVerifier;
 use crate::state::replica::Replica;
 use crate::state::scan::{scan_settings, scan_table};
@@ -23,9 +23,6 @@ use crate::state::scan::{scan_settings, scan_table};
 /// Shown in API responses, the log, `status` and the web UI. ASCII, because it is also sent as a header.
 pub const WARNING: &str = "With VAULT_READ_AUTH=none, policies do not restrict reads through the native API: any address in \
     VAULT_ALLOWED_IPS can read every secret without a token. Set VAULT_READ_AUTH=token on every node to enforce them.";
-
-/// The limits of policies and projects bound the one entry. If it did not fit, every read would derive it again.
-const CACHED_BYTES_MAX: usize = usize::MAX / 2;
 
 /// Which reads need a token in addition to an allowed address.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -61,7 +58,7 @@ pub struct TokenlessReads {
 impl TokenlessReads {
     #[must_use]
     pub fn new(mode: ReadAuth, grants: Arc<GrantVerifier>) -> TokenlessReads {
-        let cache = DerivedCache::new(CACHED_BYTES_MAX);
+        let cache = DerivedCache::unbounded();
         TokenlessReads { mode, grants, empty: Arc::default(), cache, deriving: Mutex::default() }
     }
 
@@ -93,13 +90,7 @@ impl TokenlessReads {
             return Ok(cached);
         }
         let _deriving = self.deriving.lock();
-        if let Some(cached) = self.cache.get(&(), view)? {
-            return Ok(cached);
-        }
-        let recording = Recording::of(view);
-        let protection = Arc::new(self.collect(&*recording.view(), Omitted::Nothing)?.build());
-        self.cache.insert((), Arc::clone(&protection), recording);
-        Ok(protection)
+        self.cache.get_or_derive((), view, |view| Ok(self.collect(&**view, Omitted::Nothing)?.build()))
     }
 
     /// Reads all projects and policies.

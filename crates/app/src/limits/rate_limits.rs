@@ -25,7 +25,7 @@ use self::table::Table;
 use self::windows::Windows;
 use crate::cluster_settings::ClusterSettings;
 use crate::error::AppError;
-use crate::state::derived::{DerivedCache, Recording};
+use crate::state::derived::DerivedCache;
 use crate::state::grants::GrantVerifier;
 use crate::state::replica::Replica;
 
@@ -56,22 +56,16 @@ impl RateLimits {
     }
 
     fn table(&self) -> Result<Arc<Table>, AppError> {
-        let view = self.replica.view();
-        if let Some(cached) = self.table.get(&(), &view)? {
-            return Ok(cached);
-        }
-        let recording = Recording::of(&view);
-        let rows = recording.view();
-        let stored = into_quotas(self.authentic(stored_row(&*rows)?)?);
-        let mut limits = Vec::new();
-        for limit in stored.rate_limits {
-            if let mounts::Status::Enabled(prefix) = self.mount_status(&*rows, &limit.scope.mount)? {
-                limits.push(ActiveLimit::new(&prefix, limit));
+        self.table.get_or_derive((), &self.replica.view(), |view| {
+            let stored = into_quotas(self.authentic(stored_row(&**view)?)?);
+            let mut limits = Vec::new();
+            for limit in stored.rate_limits {
+                if let mounts::Status::Enabled(prefix) = self.mount_status(&**view, &limit.scope.mount)? {
+                    limits.push(ActiveLimit::new(&prefix, limit));
+                }
             }
-        }
-        let table = Arc::new(Table::new(stored.config, limits));
-        self.table.insert((), Arc::clone(&table), recording);
-        Ok(table)
+            Ok(Table::new(stored.config, limits))
+        })
     }
 
     /// An altered row raises the integrity alarm and is ignored. An error would also refuse the requests that repair it.

@@ -24,6 +24,7 @@ use hyperion_vault_core::state::{Command, Outcome, Refusal, preview};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::AssociatedData;
 
+pub(super) use restrictions::DenyingPolicies;
 pub use restrictions::{Renamed, check_restrictions};
 
 use super::change::changed_secret;
@@ -121,7 +122,7 @@ impl Secrets {
         let look = |view: &View| {
             let source = expected_secret(view, from, expected)?;
             if deleted.is_some() {
-                check_restrictions(view, Renamed::Secret, from, to)?;
+                self.denying_policies.check_move(view, from, to)?;
                 self.replica.check_is_unshared(view, from)?;
             }
             Ok(source)

@@ -83,6 +83,11 @@ impl<K: Eq + Hash, V> DerivedCache<K, V> {
         DerivedCache { entries, bytes_max, entry_overhead_bytes: ENTRY_OVERHEAD_BYTES, shared_part: None }
     }
 
+    /// For one entry, whose rows have limits of their own. If it did not fit, every use would derive it again.
+    pub(crate) fn unbounded() -> DerivedCache<K, V> {
+        DerivedCache::new(usize::MAX / 2)
+    }
+
     /// For values that can depend on many roles. `address` locates the part that is computed from those, such as an ACL.
     pub(crate) fn with_shared_part(self, address: fn(&V) -> usize) -> DerivedCache<K, V> {
         DerivedCache { shared_part: Some(address), ..self }
@@ -102,6 +107,22 @@ impl<K: Eq + Hash, V> DerivedCache<K, V> {
         let entry = self.entries.read().by_key.get(key).cloned();
         let Some(entry) = entry else { return Ok(None) };
         Ok(entry.holds_in(view)?.then(|| Arc::clone(&entry.value)))
+    }
+
+    /// Returns the cached value, or caches the one that `derive` computes. An error is not cached.
+    pub(crate) fn get_or_derive(
+        &self,
+        key: K,
+        view: &View,
+        derive: impl FnOnce(&View) -> Result<V, AppError>,
+    ) -> Result<Arc<V>, AppError> {
+        if let Some(cached) = self.get(&key, view)? {
+            return Ok(cached);
+        }
+        let recording = Recording::of(view);
+        let value = Arc::new(derive(&recording.view())?);
+        self.insert(key, Arc::clone(&value), recording);
+        Ok(value)
     }
 
     /// Caches a value that was computed from the view of `recording`.

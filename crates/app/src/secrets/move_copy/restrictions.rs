@@ -1,14 +1,19 @@
 //! Refuses a move or a rename that would take secrets out from under a policy's restriction.
 
+use std::borrow::Borrow;
+
 use hyperion_vault_core::mount::{KvVersion, Mount, MountId};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Acl, Policy};
+use hyperion_vault_core::policy_name::PolicyName;
+use hyperion_vault_core::state::StateFault;
 use hyperion_vault_core::state::table::kv_mounts;
 use hyperion_vault_core::state::table::policies::StoredPolicy;
 
 use crate::error::AppError;
 use crate::mounts::served_version;
 use crate::ports::View;
+use crate::state::derived::DerivedCache;
 use crate::state::scan::scan_table;
 
 /// The most policies that a refusal names.
@@ -25,8 +30,24 @@ pub enum Renamed {
     Project,
 }
 
-/// Rows are not verified, because they can only cause a refusal here.
-///
+/// The policies that can stop the move of a secret. A folder's move would otherwise parse all of them for each secret.
+pub(in crate::secrets) struct DenyingPolicies(DerivedCache<(), Vec<(PolicyName, Acl)>>);
+
+impl Default for DenyingPolicies {
+    fn default() -> DenyingPolicies {
+        DenyingPolicies(DerivedCache::unbounded())
+    }
+}
+
+impl DenyingPolicies {
+    /// Like [`check_restrictions`] for [`Renamed::Secret`].
+    pub(super) fn check_move(&self, view: &View, from: &SecretName, to: &SecretName) -> Result<(), AppError> {
+        let policies =
+            self.0.get_or_derive((), view, |view| compile(view, Policy::has_denials)?.collect())?;
+        check(view, Renamed::Secret, from, to, policies.iter().map(Ok))
+    }
+}
+
 /// # Errors
 /// [`AppError::Conflict`] with the policies that restrict `from` and not `to`.
 pub fn check_restrictions(
@@ -34,6 +55,34 @@ pub fn check_restrictions(
     renamed: Renamed,
     from: &SecretName,
     to: &SecretName,
+) -> Result<(), AppError> {
+    check(view, renamed, from, to, compile(view, |_| true)?)
+}
+
+/// Compiles each relevant policy alone. Rows are not verified, because they can only cause a refusal here.
+fn compile(
+    view: &View,
+    is_relevant: fn(&Policy) -> bool,
+) -> Result<impl Iterator<Item = Result<(PolicyName, Acl), AppError>>, AppError> {
+    let built_in = served_version(kv_mounts::built_in(&**view)?.as_ref());
+    let compile = move |stored: Result<StoredPolicy, StateFault>| {
+        let StoredPolicy { name, text, sealed, .. } = stored?;
+        if sealed.is_some() {
+            let message = format!("this node cannot decrypt the policy {name}, which may forbid the rename");
+            return Err(AppError::Conflict(message));
+        }
+        let policy = Policy::parse(&text).ok().filter(is_relevant);
+        Ok(policy.map(|policy| (name, Acl::of_policy_alone(&policy, built_in))))
+    };
+    Ok(scan_table::<StoredPolicy>(&**view).small_pages().map(compile).filter_map(Result::transpose))
+}
+
+fn check(
+    view: &View,
+    renamed: Renamed,
+    from: &SecretName,
+    to: &SecretName,
+    policies: impl Iterator<Item = Result<impl Borrow<(PolicyName, Acl)>, AppError>>,
 ) -> Result<(), AppError> {
     let built_in = served_version(kv_mounts::built_in(&**view)?.as_ref());
     let from_mount = mount_of(view, from, built_in)?;
@@ -44,10 +93,9 @@ pub fn check_restrictions(
         Renamed::Project => &["/"],
     };
     let mut causes = Vec::new();
-    for stored in scan_table::<StoredPolicy>(&**view).small_pages() {
-        let StoredPolicy { name, text, .. } = stored?;
-        let Ok(policy) = Policy::parse(&text) else { continue };
-        let acl = Acl::of_policy_alone(&policy, built_in);
+    for policy in policies {
+        let policy = policy?;
+        let (name, acl) = policy.borrow();
         let mut lifted = suffixes.iter().flat_map(|suffix| {
             let [from, to] = [from, to].map(|name| [name.as_str(), suffix].concat());
             acl.lifted_by_move((&from_mount, &from), (&to_mount, &to))

@@ -18,11 +18,8 @@ use super::plan::is_resolved_version;
 use crate::error::AppError;
 use crate::ports::View;
 use crate::secrets::Secrets;
-use crate::state::derived::{DerivedCache, Recording};
+use crate::state::derived::DerivedCache;
 use crate::state::scan::scan_settings;
-
-/// The limits of projects bound the one entry. If it did not fit, every read would derive it again.
-const CACHED_BYTES_MAX: usize = usize::MAX / 2;
 
 /// The environment that a role belongs to.
 struct Purpose {
@@ -44,7 +41,7 @@ pub(super) struct EnvironmentRoles {
 
 impl Default for EnvironmentRoles {
     fn default() -> EnvironmentRoles {
-        EnvironmentRoles { cache: DerivedCache::new(CACHED_BYTES_MAX), deriving: Mutex::default() }
+        EnvironmentRoles { cache: DerivedCache::unbounded(), deriving: Mutex::default() }
     }
 }
 
@@ -54,13 +51,7 @@ impl EnvironmentRoles {
             return Ok(cached);
         }
         let _deriving = self.deriving.lock();
-        if let Some(cached) = self.cache.get(&(), view)? {
-            return Ok(cached);
-        }
-        let recording = Recording::of(view);
-        let by_role = Arc::new(collect(&*recording.view())?);
-        self.cache.insert((), Arc::clone(&by_role), recording);
-        Ok(by_role)
+        self.cache.get_or_derive((), view, |view| collect(&**view))
     }
 }
 

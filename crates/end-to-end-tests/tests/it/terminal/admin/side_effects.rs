@@ -118,6 +118,19 @@ fn a_rename_lifts_no_deny() {
 }
 
 #[test]
+fn each_move_obeys_the_current_policies() {
+    let vault = start();
+    let admin = Cli::admin(&vault);
+    admin.piped("secret put first", "value", 0, "");
+    admin.create_policy("reader", &[("secret/data/second", "read")]);
+    admin.ok("secret mv first second");
+    admin.create_policy("freeze", &[("secret/data/second", "deny")]);
+    admin.expect("secret mv second third", 1, "the policy freeze denies secret/data/second");
+    admin.ok("policy delete freeze --yes");
+    admin.ok("secret mv second third");
+}
+
+#[test]
 fn what_an_mfa_enforcement_names_is_not_deleted() {
     let vault = start();
     let admin = Cli::admin(&vault);
