@@ -109,10 +109,12 @@ impl People {
 
 impl Comparison<'_> {
     fn load(&self, path: &str, is_included: &dyn Fn(&str) -> bool) -> Result<Group, AppError> {
-        let links = &self.evidence.links;
+        let Evidence { links, holdings, .. } = self.evidence;
         let mut group = Group { paths: links.group(path), ..Group::default() };
         for path in &group.paths {
             group.has_copies |= links.copy_destinations.contains(path);
+            // A restore after a move can leave the value in two secrets.
+            group.has_copies |= links.first_moves.get(path).is_some_and(|at| holdings.is_restored_after(*at));
             group.is_retargeted |= links.retargeted.contains(path);
             if is_included(path) {
                 group.secrets.extend(self.people.secrets_at(self.caller, path)?);

@@ -19,6 +19,8 @@ pub(super) struct Links {
     departures: BTreeMap<String, Stamp>,
     /// The moves of secrets, by the ID that each had before.
     successors: BTreeMap<SecretUid, Vec<Transfer>>,
+    /// When a secret first left each path.
+    pub first_moves: BTreeMap<String, Stamp>,
     pub copy_destinations: BTreeSet<String>,
     /// The secrets whose rotations may have changed the passwords of different accounts.
     pub retargeted: BTreeSet<String>,
@@ -29,7 +31,11 @@ impl Links {
         let mut links = Links::default();
         for transfer in transfers {
             match transfer.kind {
-                TransferKind::Move => connect(&mut links.moves, &transfer),
+                TransferKind::Move => {
+                    connect(&mut links.moves, &transfer);
+                    let first = links.first_moves.entry(transfer.from.clone()).or_insert(transfer.at);
+                    *first = transfer.at.min(*first);
+                }
                 TransferKind::MountMove => {
                     connect(&mut links.mount_moves, &transfer);
                     let last = links.departures.entry(transfer.from.clone()).or_default();

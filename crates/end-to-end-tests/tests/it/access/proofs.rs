@@ -44,6 +44,7 @@ struct Episode<'a> {
     known: Vec<Knowledge>,
     /// The value that replaced each rotated one.
     successors: BTreeMap<String, String>,
+    has_moves: bool,
     has_copies: bool,
     proofs: usize,
 }
@@ -64,6 +65,20 @@ async fn only_a_value_that_no_longer_works_is_rotated() {
     }
 }
 
+#[tokio::test]
+async fn a_restore_after_a_move_counts_as_a_copy() {
+    let vault = with_userpass().await;
+    let mut rng = Rng::with_seed(0);
+    let mut episode = Episode::begin(&vault, &mut rng, "shop".to_owned()).await;
+    let [original, moved] = ["secret", "shopa"].map(|mount| (mount.to_owned(), "shop/0".to_owned()));
+    assert!(episode.create(&original, None).await);
+    episode.backups.push(backup(&vault).await);
+    assert!(episode.move_to(&original, "/shopa/shop/0").await && episode.restore(false).await);
+    assert_eq!(episode.value(&original).await.unwrap(), episode.value(&moved).await.unwrap());
+    assert!(episode.read(&moved).await && episode.rotate(&moved).await);
+    episode.check().await;
+}
+
 impl<'a> Episode<'a> {
     async fn begin(vault: &'a Vault, rng: &'a mut Rng, label: String) -> Episode<'a> {
         for person in 0..PEOPLE {
@@ -78,6 +93,7 @@ impl<'a> Episode<'a> {
             backups: Vec::new(),
             known: Vec::new(),
             successors: BTreeMap::new(),
+            has_moves: false,
             has_copies: false,
             proofs: 0,
         }
@@ -115,7 +131,7 @@ impl<'a> Episode<'a> {
             1 => self.create(&any, Some(format!("{VENDOR}{step}"))).await,
             2 => self.read(&stored).await,
             3 => self.rotate(&stored).await,
-            4 => self.change(Method::POST, &stored, "/move?", json!({"to": to})).await,
+            4 => self.move_to(&stored, &to).await,
             5 => {
                 let [from, to] = if self.rng.bool() { ["a", "b"] } else { ["b", "a"] };
                 let paths =
@@ -136,7 +152,10 @@ impl<'a> Episode<'a> {
                 self.backups.push(backup(self.vault).await);
                 false
             }
-            14 => self.restore().await,
+            14 => {
+                let is_whole = self.rng.bool();
+                self.restore(is_whole).await
+            }
             _ => self.read(&stored).await,
         }
     }
@@ -210,9 +229,14 @@ impl<'a> Episode<'a> {
         true
     }
 
-    async fn restore(&mut self) -> bool {
+    async fn move_to(&mut self, location: &Location, to: &str) -> bool {
+        let is_moved = self.change(Method::POST, location, "/move?", json!({"to": to})).await;
+        self.has_moves |= is_moved;
+        is_moved
+    }
+
+    async fn restore(&mut self, is_whole: bool) -> bool {
         let file = self.rng.choice(&self.backups).unwrap();
-        let is_whole = self.rng.bool();
         println!("a restore; whole: {is_whole}");
         if is_whole {
             restore_whole(self.vault, file).await;
@@ -221,6 +245,7 @@ impl<'a> Episode<'a> {
             restore(self.vault, &format!("?prefix={}/", self.label), file.clone()).await;
         }
         self.known.iter_mut().for_each(|known| known.is_restored_since = true);
+        self.has_copies |= self.has_moves;
         true
     }
 
