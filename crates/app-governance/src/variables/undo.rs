@@ -7,7 +7,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::Principal;
-use hyperion_vault_core::secret::Secret;
+use hyperion_vault_core::secret::{Secret, VersionNumber};
 use hyperion_vault_core::state::table::secrets;
 use hyperion_vault_core::variable_change::ChangeId;
 
@@ -49,11 +49,18 @@ impl Variables<'_> {
         };
         let Some(id) = id else {
             let last = changes(&maps).next().ok_or(UNKNOWN)?;
-            let (map, _) = last.parts.last().ok_or(UNKNOWN)?;
+            let (map, version) = last.parts.last().ok_or(UNKNOWN)?;
             if map.is_layer {
                 return Err(AppError::Conflict(format!(
                     "the last change came through the layer {}, which other environments may inherit too; to undo it \
                      there, name it: `env undo {}`",
+                    map.at.name, last.id
+                )));
+            }
+            if version.number == VersionNumber::FIRST {
+                return Err(AppError::Conflict(format!(
+                    "the last change created {}, so its undo would remove every variable; to do that, name it: \
+                     `env undo {}`",
                     map.at.name, last.id
                 )));
             }

@@ -36,6 +36,16 @@ fn a_token_that_can_only_patch_sets_variables_and_learns_no_value() {
 }
 
 #[test]
+fn only_its_id_undoes_the_creation_of_an_environment() {
+    let vault = start();
+    let admin = shop(&vault);
+    let undo = format!("env undo {}", admin.json("env history")[0]["id"].as_str().unwrap());
+    admin.expect("env undo", 1, &format!("would remove every variable; to do that, name it: `{undo}`"));
+    assert_eq!(admin.ok("env get KEY"), "old");
+    admin.expect(&undo, 0, "removed HOST, KEY, URL");
+}
+
+#[test]
 fn a_token_with_one_use_makes_one_change() {
     let vault = start();
     let admin = shop(&vault);
