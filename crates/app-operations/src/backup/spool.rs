@@ -46,8 +46,9 @@ impl SpooledBackup {
         let (sender, writing) = write_file(directory);
         let received = receive(upload, sender).await;
         let written = writing.await.map_err(AppError::internal)?;
-        let file = written
-            .map_err(|error| AppError::unavailable("failed to write the uploaded backup to disk", error))?;
+        let file = written.map_err(|error| {
+            AppError::unavailable(format!("failed to write the uploaded backup to disk: {error}"), error)
+        })?;
         received?;
         Ok(SpooledBackup { file })
     }
@@ -168,8 +169,14 @@ impl SpaceGuard {
         if self.bytes < bytes {
             let disk = statvfs(directory)?;
             let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-            if disk.f_blocks > 0 && free < FREE_BYTES_MIN + SPACE_CHECK_BYTES {
-                return Err(io::Error::new(io::ErrorKind::StorageFull, "not enough free disk space"));
+            let needed = FREE_BYTES_MIN + SPACE_CHECK_BYTES;
+            if disk.f_blocks > 0 && free < needed {
+                let message = format!(
+                    "not enough free disk space in {}, where {} MiB must stay free",
+                    directory.display(),
+                    needed / (1024 * 1024)
+                );
+                return Err(io::Error::new(io::ErrorKind::StorageFull, message));
             }
             self.bytes = SPACE_CHECK_BYTES.max(bytes);
         }
