@@ -20,7 +20,8 @@ use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::{MOVED_BYTES_MAX, PREFIX_RESTORE_SECRETS_MAX};
 use hyperion_vault_core::name::{Author, SecretName};
 use hyperion_vault_core::policy::Principal;
-use hyperion_vault_core::secret::Secret;
+use hyperion_vault_core::project::{Place, Project, Reach};
+use hyperion_vault_core::secret::{Secret, SecretId};
 use hyperion_vault_core::state::command::SwitchRestore;
 use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::table::restore::RestoreId;
@@ -119,8 +120,13 @@ impl Backups {
         let selected =
             checked.selected.iter().map(|record| open_and_sign(record.clone(), &checked.keys, &own_keys));
         let backed_up = BackedUpSecret::group(selected.collect::<Result<_, _>>()?);
+        let live = live_secrets(&*view, request)?;
+        let restored = backed_up.iter().map(|old| &old.secret).filter(|secret| secret.hidden.is_none());
+        let restored = BTreeMap::from_iter(restored.map(|secret| (secret.name.clone(), secret.id)));
+        refuse_lost_layers(&dependencies.grants.projects(&view)?, &live, &restored, request)?;
         // The values are not disclosed, so they count towards no rate limit.
-        let (mut secrets, records) = meter::scope(None, compare(&merger, backed_up, request)).await?;
+        let (mut secrets, records) =
+            meter::scope(None, compare(&merger, backed_up, &live, &restored)).await?;
         let Difference { added, changed, removed } = &mut secrets;
         for name in [added, changed, removed].into_iter().flat_map(|names| &mut names.names) {
             *name = with_mount_path(name, &*view, &*view)?;
@@ -140,15 +146,41 @@ impl Backups {
     }
 }
 
+/// Refuses to restore an environment and delete one of its layers, which would keep it from starting.
+fn refuse_lost_layers(
+    projects: &[Project],
+    live: &BTreeMap<SecretName, Secret>,
+    restored: &BTreeMap<SecretName, SecretId>,
+    request: &RestoreRequest,
+) -> Result<(), AppError> {
+    let is_restored = |place: &Place| restored.keys().any(|name| place.contains(name));
+    let is_lost = |layer: &&Place| {
+        request.covers_name(&layer.path)
+            && !is_restored(layer)
+            && live.keys().any(|name| layer.contains(name))
+    };
+    let reaches = projects.iter().flat_map(|project| {
+        project.environments.iter().filter_map(|environment| project.reach(environment, projects).ok())
+    });
+    for Reach { own, layers } in reaches {
+        if let Some(layer) = layers.iter().find(is_lost).filter(|_| is_restored(&own)) {
+            return Err(AppError::Conflict(format!(
+                "the restore would delete {}, which the backup lacks and {} needs as a layer, so nothing was changed. \
+                 Restore a prefix without it, or first remove the layer with `project layer --remove`",
+                layer.path, own.path
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Returns the changes by qualified name, and the records that make them.
 async fn compare(
     merger: &Merger<'_>,
     backed_up: Vec<BackedUpSecret>,
-    request: &RestoreRequest,
+    live: &BTreeMap<SecretName, Secret>,
+    restored: &BTreeMap<SecretName, SecretId>,
 ) -> Result<(Difference, Vec<ContentRecord>), AppError> {
-    let live = live_secrets(&**merger.view, request)?;
-    let restored = backed_up.iter().map(|old| &old.secret).filter(|secret| secret.hidden.is_none());
-    let restored = BTreeMap::from_iter(restored.map(|secret| (secret.name.clone(), secret.id)));
     let mut secrets = Difference::default();
     let mut records = Vec::new();
     for secret in live.values().filter(|secret| restored.get(&secret.name) != Some(&secret.id)) {

@@ -177,6 +177,25 @@ fn overrides_apply_before_they_can_move_to_their_id() {
     assert_eq!(admin.expect(run, 0, "earlier releases"), "mine\n");
 }
 
+#[test]
+fn a_prefix_restore_deletes_no_layer_of_what_it_restores() {
+    let vault = start();
+    let admin = shop(&vault);
+    admin.ok("backup first.backup");
+    admin.ok("env create base --in shop");
+    admin.ok("project layer shop -e prod --add base --yes");
+    admin.piped("env set WHO --in shop -e prod", "wrong", 0, "");
+
+    let restore = "restore first.backup --prefix shop/ --yes";
+    admin.expect(restore, 1, "would delete shop/base, which the backup lacks and shop/prod needs as a layer");
+    assert_eq!(who(&admin, "prod"), "wrong");
+    admin.ok("restore first.backup --prefix shop/prod --yes");
+    assert_eq!(who(&admin, "prod"), "prod");
+    admin.ok("project layer shop -e prod --remove base --yes");
+    admin.ok(restore);
+    assert_eq!(who(&admin, "prod"), "prod");
+}
+
 #[tokio::test]
 async fn nothing_is_renamed_during_a_prefix_restore() {
     let vault = Vault::start(&[("HYPERION_VAULT_PAUSE_RESTORE_AT", "staged")]);
