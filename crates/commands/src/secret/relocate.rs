@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use anyhow::{bail, ensure};
 use clap::Args;
-use hyperion_vault_api::client::{Client, ClientError};
+use hyperion_vault_api::client::{Client, ClientError, Located};
+use hyperion_vault_api::secrets::SecretMetadata;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 
@@ -110,8 +111,9 @@ async fn relocate(
             FullPath::of(client.mount(), to)
         );
     }
-    let listed = names(client, from.trim_end_matches('/')).await?;
-    let Some(pairs) = folder_pairs(&listed, from, to) else {
+    let secrets = client.list_secrets(from.trim_end_matches('/'), "").await.map_err(with_hint)?;
+    let listed = BTreeSet::from_iter(secrets.iter().map(|secret| secret.name.clone()));
+    let Some(mut pairs) = folder_pairs(&listed, from, to) else {
         let to = destination_name(from, to);
         check_bare_destinations(client, from, &[&to]).await?;
         // Listing a bare destination also gets the warning if it looks like a full path.
@@ -139,16 +141,19 @@ async fn relocate(
         return line(&format!("{done} {from} to {to}"));
     };
     precondition.reject_for_folder()?;
-    if pairs.is_empty() {
-        bail!("no secrets found in {from}");
-    }
     let folder = format!("{}/", from.trim_end_matches('/'));
+    leave_out_destination(client, &folder, &at, &mut pairs).await?;
+    ensure!(!pairs.is_empty(), "no secrets found in {from}");
     omissions::check_folder(client, &folder, &listed).await.map_err(with_hint)?;
+    if operation == Operation::Copy {
+        skip_deleted(&secrets, &mut pairs)?;
+    }
     check_bare_destinations(client, from, &Vec::from_iter(pairs.iter().map(|(_, to)| to.as_str()))).await?;
     // Check for conflicts before changing anything.
     let existing = names(client, &format!("{}/", to.trim_end_matches('/'))).await?;
     let (taken, pairs): (Pairs, Pairs) = pairs.into_iter().partition(|(_, to)| existing.contains(to));
-    let hint = if operation == Operation::Move { "" } else { "; use --no-clobber to skip existing secrets" };
+    let can_skip = operation != Operation::Move && !skip_existing;
+    let hint = if can_skip { "; use --no-clobber to skip existing secrets" } else { "" };
     match taken.first() {
         Some(_) if skip_existing => line(&format!("skipped {} existing", taken.len()))?,
         Some((_, taken)) => bail!("{taken} already exists; nothing was changed{hint}"),
@@ -168,6 +173,29 @@ async fn relocate(
     )?;
     let secrets = if pairs.len() == 1 { "1 secret".to_owned() } else { format!("{} secrets", pairs.len()) };
     line(&format!("{} {secrets}", if operation == Operation::Move { "moved" } else { "copied" }))
+}
+
+/// A destination inside the folder keeps its own secrets, so that repeating an interrupted command nests nothing.
+async fn leave_out_destination(
+    client: &Client,
+    folder: &str,
+    destination: &Located,
+    pairs: &mut Pairs,
+) -> anyhow::Result<()> {
+    let source = client.locate(folder).await.map_err(with_hint)?;
+    let inner = format!("{}{}/", source.root(), destination.name().trim_end_matches('/'));
+    let is_inside = inner.strip_prefix(folder).is_some_and(|rest| !rest.is_empty());
+    if is_inside && source.client().mount() == destination.client().mount() {
+        pairs.retain(|(from, _)| !from.starts_with(&inner));
+    }
+    Ok(())
+}
+
+/// A secret whose current version is deleted has no value to copy.
+fn skip_deleted(secrets: &[SecretMetadata], pairs: &mut Pairs) -> anyhow::Result<()> {
+    let deleted = BTreeSet::from_iter(secrets.iter().filter(|it| !it.is_readable()).map(|it| &it.name));
+    let mut skipped = pairs.extract_if(.., |(from, _)| deleted.contains(from));
+    skipped.try_for_each(|(from, _)| line(&printable(&format!("skipped {from}, which has no current value"))))
 }
 
 /// Refuses to begin a folder in the built-in mount that is named like another mount. After a full source, the server

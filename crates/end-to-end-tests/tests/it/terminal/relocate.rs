@@ -42,3 +42,29 @@ fn a_refusal_of_the_first_secret_moves_no_other() {
     expect_code(&run(&vault, &["secret", "mv", "app/", "moved/"]), 1, "failed at app/key-0 (0 of 5 done)");
     expect_code(&run(&vault, &["secret", "get", "app/key-4"]), 0, "value");
 }
+
+#[test]
+fn a_move_into_a_subfolder_can_be_repeated() {
+    let vault = Vault::start(&[]);
+    for (name, source) in [("app/a", "app/"), ("app/b", "/secret/app/"), ("app/older/c", "app")] {
+        run_piped(&vault, &["secret", "put", name], "value");
+        expect_code(&run(&vault, &["secret", "mv", source, "app/old/"]), 0, "moved 1 secret");
+    }
+    for name in ["app/old/a", "app/old/b", "app/old/older/c"] {
+        expect_code(&run(&vault, &["secret", "get", name]), 0, "value");
+    }
+}
+
+#[test]
+fn a_copy_of_a_folder_skips_a_deleted_version() {
+    let vault = Vault::start(&[]);
+    for name in ["app/a", "app/b", "app/c"] {
+        run_piped(&vault, &["secret", "put", name], "value");
+    }
+    expect_code(&run(&vault, &["write", "/secret/delete/app/b", "versions=1"]), 0, "");
+    let skipped = "skipped app/b, which has no current value\n";
+    let plan = format!("{skipped}copy app/a to copy/a\ncopy app/c to copy/c\n");
+    expect_code(&run(&vault, &["secret", "cp", "app/", "copy/", "--dry-run"]), 0, &plan);
+    expect_code(&run(&vault, &["secret", "cp", "app/", "copy/"]), 0, &format!("{skipped}copied 2 secrets"));
+    expect_code(&run(&vault, &["secret", "cp", "app/", "all/", "--history"]), 0, "copied 3 secrets");
+}
