@@ -7,12 +7,21 @@ use anyhow::{Context, ensure};
 use tokio::process::Command;
 
 /// The functions of mimalloc that Rust's global allocator calls.
-const ALLOCATORS: [&str; 3] = ["mi_malloc_aligned", "mi_zalloc_aligned", "mi_realloc_aligned"];
+const ALLOCATORS: [&str; 8] = [
+    "mi_wmalloc_small",
+    "mi_wzalloc_small",
+    "mi_malloc",
+    "mi_zalloc",
+    "mi_realloc",
+    "mi_malloc_aligned",
+    "mi_zalloc_aligned",
+    "mi_realloc_aligned",
+];
 /// Checks that run on a timer, so that a slower machine would count more of them.
 const UNCOUNTED: [&str; 4] = [
-    "*::GrantVerifier::find_altered",
+    "*::GrantVerifier>::find_altered",
     "*::engines::store::scan::scan",
-    "*::StateVerifier::scan",
+    "*::StateVerifier>::scan",
     "*::SnapshotReader*::verify_part",
 ];
 
