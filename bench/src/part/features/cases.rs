@@ -31,8 +31,8 @@ const READS: &[Case] = &[
     case("`run`", Cli("hv run --in shop -e prod -- env"), RESOLVED).by("$SERVICE"),
     case("`env export`", Cli("hv env export --in shop -e prod"), RESOLVED),
     case("Export", Ui("/ui/secrets/shop/prod do=download"), RESOLVED),
-    case("`env push` to Heroku", Cli("HEROKU_HOST=$STAND_IN HEROKU_API_KEY=key hv env push --in shop -e prod --to heroku:app$RUN --yes"), &[Scaled("SETTING_", 50)])
-        .then(Cli("export HEROKU_HOST=$STAND_IN HEROKU_API_KEY=key; for mode in --yes --check; do hv env push --in shop -e prod --to heroku:app$RUN $mode || exit; done"), &[]),
+    case("`env push` to Heroku", Cli("echo $RUN > pushed; HEROKU_HOST=$STAND_IN HEROKU_API_KEY=key hv env push --in shop -e prod --to heroku:app$RUN --yes"), &[Scaled("SETTING_", 50)])
+        .then(Cli("HEROKU_HOST=$STAND_IN HEROKU_API_KEY=key hv env push --in shop -e prod --to heroku:app$(cat pushed) --check"), &[]),
 ];
 
 const PROMPT: &[Goal] = &[AtMost(Wall, 100.0)];
@@ -62,7 +62,8 @@ const RIPGREP: Case = case("`rg -F`, for comparison", Cli("rg -F -n -f values lo
 const LOGS: &[Case] = &[
     case("`env scan`", Cli("hv env scan --in keys log; [ $? = 1 ]"), &[Times("log:", 1), Has("KEY_0 in keys/prod")])
         .goals(&[AtMostTwice(Wall, &RIPGREP), AtMost(ClientMemory, 64.0)]),
-    case("`run --mask`", Cli("hv run --in keys -e prod --mask -- cat log | tail -c 100"), &[Has("ms\nkey=***\n")]),
+    case("`run --mask`", Cli("hv run --in keys -e prod --mask -- cat log | tail -c 100"), &[Has("ms\nkey=***\n")])
+        .goals(&[AtMost(ClientMemory, 64.0)]),
 ];
 
 #[rustfmt::skip]
@@ -86,7 +87,8 @@ const COMPANY: &[Case] = &[
 const AUDIT: &[Case] = &[
     case("`audit search`", Cli("hv audit search --person t000-user8 --all"), &[Times("secret.read", 9)]),
     case("Audit search", Ui("/ui/audit?name=t000/app8/key2"), &[Has("t000-user8"), Has("change t000/app8/key2 v1")]),
-    case("`audit search --all`", Cli("hv audit search --action secret.read --all | grep -o -- -service | uniq"), &[Has("-service")]),
+    // One line for each team's 4,650 reads by machines.
+    case("`audit search --all`", Cli("hv audit search --action secret.read --all | grep -o -- -service | sed -n '0~4650p'"), &[PerTeam("-service", 1)]),
     case("`audit export`", EXPORT_AUDIT, &[]).then(VERIFY_AUDIT, &[Has("OK, a complete export")]),
     case("`audit verify`", VERIFY_AUDIT, &[Has("OK, a complete export")]).after(EXPORT_AUDIT),
     case("`access evidence`", Cli("hv access evidence --csv"), &[Scaled(r#""INC-"#, 10), Scaled("(1x by", 10)]),
@@ -108,7 +110,7 @@ const ENGINES: &[Case] = &[
     case("SSH: list certificates", Ui("/ui/engines/ssh?show=certificates"), &[Has("deploy bootstrap-admin valid")]),
     case("TOTP: read a code", Vault("GET totp/code/user7"), &[Has(r#""code":""#)]).constant(),
     case("Identity token", Vault("GET identity/oidc/token/cloud"), &[Has(r#""token":"ey"#)]).by("$OWNER").constant(),
-    case("Database: `lease list`", Cli("hv lease list database/creds/app"), &[Has("database/creds/app/")]),
+    case("Database: `lease list`", Cli("hv lease list database/creds/app"), &[Scaled("database/creds/app/", 20)]),
     case("Database: create an account", Vault("GET database/creds/app"), &[Has(r#""username":"v-"#)]).constant(),
     case("Database: `run --lease`", Cli("hv run --lease DB=/database/creds/app -- env"), &[Has("DB_USERNAME=v-")]).constant(),
     case("AWS: assume a role", Vault("GET aws/creds/deploy"), &[Has("ASIABENCHMARK")]).constant(),

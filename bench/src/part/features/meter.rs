@@ -59,7 +59,7 @@ impl fmt::Display for Metric {
     }
 }
 
-/// Covers a server from idle to idle, so that it includes the work that follows a response.
+/// Covers a server from idle to idle, including the work right after a response. A periodic flush may come later.
 pub(super) struct Meter {
     start: CpuTime,
     anonymous_bytes: f64,
