@@ -122,12 +122,6 @@ fn remove_folder(folder: &Path) -> anyhow::Result<()> {
 
 /// Returns `None` for an unknown argument, a missing value or options that exclude each other.
 fn parse<'a>(arguments: &[&'a str]) -> Option<Options<'a>> {
-    // Kept for existing scripts.
-    if let [tag, built, out] = *arguments
-        && !tag.starts_with('-')
-    {
-        return parse(&["--tag", tag, "--built", built, "--out", out]);
-    }
     let mut options = Options::default();
     let mut rest = arguments.iter().copied();
     while let Some(argument) = rest.next() {

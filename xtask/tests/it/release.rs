@@ -42,7 +42,10 @@ fn write_script(path: &Path, body: &str) {
 }
 
 pub(crate) fn write_required_packages(folder: &Path) {
-    let missing = refusal(xtask(folder, &["release", TAG, "built", "out"]), "built lacks ");
+    let missing = refusal(
+        xtask(folder, &["release", "--tag", TAG, "--built", "built", "--out", "out"]),
+        "built lacks ",
+    );
     for name in missing.split_once("lacks ").unwrap().1.lines().next().unwrap().split(", ") {
         write_script(&folder.join("built").join(name), &format!("echo {name}"));
     }
@@ -144,7 +147,10 @@ fn package_refuses_the_directory_of_a_release() {
 fn release_refuses_another_version() {
     let folder = TempDir::new().unwrap();
     let folder = folder.path();
-    refusal(xtask(folder, &["release", "v0.0.0", "built", "out"]), "Cargo.toml has the version");
+    refusal(
+        xtask(folder, &["release", "--tag", "v0.0.0", "--built", "built", "--out", "out"]),
+        "Cargo.toml has the version",
+    );
     refusal(xtask(folder, &["release", "--binary", "/bin/true", "--out", "out"]), "/bin/true is `");
     run(Command::new("sh").args(["-ec", STALE_BUILD]).current_dir(folder));
     refusal(xtask(folder, &["package", "--binary", "stale", "--out", "out", "client"]), "version 0.1.0");
@@ -204,7 +210,7 @@ fn release_has_a_client_for_each_platform() {
     let folder = folder.path();
     write_required_packages(folder);
     let arm_package = format!("hyperion-vault_{VERSION}_arm64.deb");
-    let printed = run(&mut xtask(folder, &["release", TAG, "built", "out"]));
+    let printed = run(&mut xtask(folder, &["release", "--tag", TAG, "--built", "built", "--out", "out"]));
     assert!(printed.contains(&format!("left out: {arm_package}")), "{printed}");
 
     let clients = [
@@ -215,7 +221,7 @@ fn release_has_a_client_for_each_platform() {
     for name in clients.iter().map(|client| client.2).chain([arm_package.as_str()]) {
         write_script(&folder.join("built").join(name), &format!("echo {name}"));
     }
-    run(&mut xtask(folder, &["release", TAG, "built", "out"]));
+    run(&mut xtask(folder, &["release", "--tag", TAG, "--built", "built", "--out", "out"]));
     let checked =
         run(Command::new("sha256sum").args(["--check", "SHA256SUMS"]).current_dir(folder.join("out")));
     assert!(checked.contains(&arm_package) && checked.contains("RELEASE-NOTES.md"), "{checked}");
