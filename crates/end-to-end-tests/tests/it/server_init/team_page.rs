@@ -192,7 +192,7 @@ impl Team {
     fn run_production(&mut self, admin: &Machine) {
         self.enter(admin, "", &[]);
         let production = computer();
-        let token = "wiki/wiki.token";
+        let token = "wiki.token";
         fs::rename(admin.home.path().join(token), production.home.path().join(token)).unwrap();
         fs::write(production.home.path().join("value"), "new").unwrap();
         let line = self.next_command();
@@ -206,7 +206,7 @@ impl Team {
     fn check_result(&mut self, admin: &Machine) {
         self.enter(admin, "", &[]);
         assert_eq!(self.enter(admin, "", &[]), "");
-        let manual = admin.home.path().join("wiki/vault.jsonl");
+        let manual = admin.home.path().join("vault.jsonl");
         assert!(fs::read_to_string(&manual).unwrap().contains("wiki/prod"));
         let files = fs::read_dir(&self.backups).unwrap().map(|entry| entry.unwrap().path());
         let scheduled = files.filter(|file| file.extension().is_some_and(|it| it == "jsonl")).min().unwrap();
