@@ -214,7 +214,7 @@ async fn finds_the_affected_clients_and_keeps_them_working_both_ways() {
     }
     team.cluster.make_leader(1).await;
     team.expect_clients_work(1);
-    team.run("printf kept | hyperion-vault env set MIXED --in shop -e base --yes");
+    team.run("printf kept | hyperion-vault env set MIXED --in shop -e base");
     for id in [1, 2] {
         downgrade(&mut team.cluster, id).await;
     }
@@ -234,5 +234,7 @@ async fn finds_the_affected_clients_and_keeps_them_working_both_ways() {
 
     team.rebuild_with_release().await;
     team.expect_status("18").await;
+    // Terraform's state still has the lifetime that the restore took back.
+    team.run("terraform apply -auto-approve");
     team.expect_clients_work(2);
 }

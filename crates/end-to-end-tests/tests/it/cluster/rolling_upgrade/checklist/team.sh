@@ -5,8 +5,8 @@ set_up() {
   hyperion-vault project create shop -e base,prod,staging --yes
   hyperion-vault project layer shop -e prod --add base --yes
   hyperion-vault project edit shop --expand true
-  printf db.internal | hyperion-vault env set DB_HOST --in shop -e base --yes
-  printf 'postgres://${DB_HOST}/shop' | hyperion-vault env set URL --in shop -e prod --yes
+  printf db.internal | hyperion-vault env set DB_HOST --in shop -e base
+  printf 'postgres://${DB_HOST}/shop' | hyperion-vault env set URL --in shop -e prod
   printf '${UNDEFINED}' | hyperion-vault secret put shop/staging --field URL
   hyperion-vault secret put shop/db --kind automatic --rotate-every 1d --username shop
   for name in banner pay/card mail/key; do printf "value of $name" | hyperion-vault secret put "$name"; done
