@@ -302,7 +302,10 @@ impl Matrix {
                 let edits = json!([{"map": secret, "op": "set", "name": "a", "value": 2}]);
                 match route.endpoint {
                     Endpoint::ListChanges => (format!("{}?map={secret}", route.path), Value::Null),
-                    Endpoint::UndoChange => (path(""), json!({"map": secret})),
+                    Endpoint::UndoChange => {
+                        vault.expect(Method::POST, "/v1/batch/changes", json!({"edits": edits}), 200).await;
+                        (path(""), json!({"map": secret}))
+                    }
                     _ => (path(""), json!({"edits": edits})),
                 }
             }
