@@ -29,6 +29,8 @@ use hyperion_vault_core::policy::{Principal, ProjectPermit};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::project::{AccessLevel, PROJECT_ENVIRONMENTS_MAX};
 use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_projects::actor::{caller_name, direct_event};
+use hyperion_vault_projects::{Projects, named_at};
 
 pub use credentials::{ListedCredential, NewCredential, ProjectToken};
 pub use hyperion_vault_core::access_request::RequestState;
@@ -38,10 +40,8 @@ pub use members::Grantee;
 pub use requests::{ListedRequest, ListedStep, NewRequest, RequestAction, StoredRequest};
 pub use temporary::{ListedGrant, TemporaryChange};
 
-pub use crate::projects::actor::full_folder;
-use crate::projects::actor::{caller_name, direct_event};
-use crate::projects::{Projects, named_at};
 use crate::review::AccessReview;
+pub use hyperion_vault_projects::actor::full_folder;
 
 pub struct Owners {
     pub replica: Arc<Replica>,

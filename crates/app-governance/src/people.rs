@@ -38,6 +38,7 @@ use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::identity::{Identity, IdentityId};
 use hyperion_vault_core::policy::Principal;
+use hyperion_vault_projects::Projects;
 
 pub use clean_up::{CleanUp, CleanedUp};
 pub use confirmations::{Confirmed, Selection};
@@ -46,7 +47,6 @@ pub use findings::{Finding, OffboardingResult};
 pub use lookalikes::Lookalikes;
 pub use uses::{SecretReader, Usable, UseQuery, UseState, UsedItem, Uses};
 
-use crate::projects::Projects;
 use crate::record::AccessRecord;
 use crate::review::routes::{Names, Records};
 use crate::review::{AccessReview, NameScope, Scope, Subject, only};

@@ -1,4 +1,4 @@
-//! The base and serving layers of the vault's use cases, which all frontends share. `app-governance` and `app-operations`
+//! The base and serving layers of the vault's use cases, which all frontends share. `projects`, `app-governance` and `app-operations`
 //! are the layers above them.
 //!
 //! Start with `secrets.rs`, then read `state/replica.rs`, which handles every state change, and

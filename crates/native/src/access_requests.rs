@@ -8,10 +8,10 @@ use hyperion_vault_api::access_requests::{
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::owners::{ListedRequest, ListedStep, NewRequest, Owners, RequestAction};
-use hyperion_vault_app_governance::projects::{Change, ListedRule, Projects, RuleChange};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::query::parse_flag;
 use hyperion_vault_pipeline::{Call, respond};
+use hyperion_vault_projects::{Change, ListedRule, Projects, RuleChange};
 
 use crate::HandlerResult;
 

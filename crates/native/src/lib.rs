@@ -69,9 +69,7 @@ use hyperion_vault_app::secrets::shares::Shares;
 use hyperion_vault_app::secrets::watch::Watches;
 use hyperion_vault_app_governance::owners::Owners;
 use hyperion_vault_app_governance::people::People;
-use hyperion_vault_app_governance::projects::Projects;
 use hyperion_vault_app_governance::review::AccessReview;
-use hyperion_vault_app_governance::setup::Setup;
 use hyperion_vault_app_operations::audit::heads::AuditHeads;
 use hyperion_vault_app_operations::audit::trails::AuditTrails;
 use hyperion_vault_app_operations::backup::Backups;
@@ -87,6 +85,8 @@ use hyperion_vault_app_operations::readiness::Readiness;
 use hyperion_vault_audit::AuditLog;
 use hyperion_vault_core::policy::{Denied, Principal};
 use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, RequestError, Route};
+use hyperion_vault_projects::Projects;
+use hyperion_vault_projects::setup::Setup;
 use hyperion_vault_telemetry::metrics::Metrics;
 pub use probes::{LOCAL_READS_QUERY, mark_stale};
 

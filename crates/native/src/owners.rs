@@ -14,7 +14,6 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::owners::{Grantee, ListedCredential, NewCredential, Owners, ProjectToken};
 use hyperion_vault_app_governance::people::People;
 use hyperion_vault_app_governance::review::{Effective, Holder};
-use hyperion_vault_app_governance::setup::{Provider, SetupResult};
 use hyperion_vault_app_operations::audit::trails::AuditTrails;
 use hyperion_vault_app_operations::problems::Problems;
 use hyperion_vault_audit::{PAGE_RECORDS_DEFAULT, PAGE_RECORDS_MAX};
@@ -22,6 +21,7 @@ use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::query::parse_limit;
 use hyperion_vault_pipeline::{Call, RequestError, respond};
+use hyperion_vault_projects::setup::{Provider, SetupResult};
 
 use crate::HandlerResult;
 

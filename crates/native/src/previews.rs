@@ -4,8 +4,8 @@ use axum::http::StatusCode;
 use hyperion_vault_api::previews::{PreviewInfo, PreviewRequest};
 use hyperion_vault_api::projects::ProjectChange;
 use hyperion_vault_api::time::rfc3339;
-use hyperion_vault_app_governance::projects::{ListedPreview, PreviewAction, PreviewChange, Projects};
 use hyperion_vault_pipeline::{Call, respond};
+use hyperion_vault_projects::{ListedPreview, PreviewAction, PreviewChange, Projects};
 
 use crate::HandlerResult;
 

@@ -16,13 +16,13 @@ use hyperion_vault_api::projects::{
 };
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app_governance::projects::{
-    Change, EnvironmentOfSecret, LayerSummary, LayersChange, Mode, NewEnvironment, OwnersChange,
-    ProjectSummary, Projects, PutProject, SettingsChange,
-};
 use hyperion_vault_core::identity::IdentityKind;
 use hyperion_vault_core::policy::{Principal, ProjectPermit, SecretPermit};
 use hyperion_vault_pipeline::{Call, respond};
+use hyperion_vault_projects::{
+    Change, EnvironmentOfSecret, LayerSummary, LayersChange, Mode, NewEnvironment, OwnersChange,
+    ProjectSummary, Projects, PutProject, SettingsChange,
+};
 
 use crate::HandlerResult;
 

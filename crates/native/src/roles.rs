@@ -7,11 +7,11 @@ use hyperion_vault_api::json::Object;
 use hyperion_vault_api::roles::{CreateRoleRequest, Permission, RoleInfo, SetPermissionsRequest};
 use hyperion_vault_app::access::roles::{NewRole, Roles, revision_of};
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app_governance::projects::Projects;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Action, PathPattern, Role, Rule};
 use hyperion_vault_core::secret::Description;
 use hyperion_vault_pipeline::{Call, respond};
+use hyperion_vault_projects::Projects;
 
 use crate::HandlerResult;
 

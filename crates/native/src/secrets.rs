@@ -19,13 +19,13 @@ use hyperion_vault_api::secrets::{
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::secrets::{OpenedSecret, SecretChange, Secrets, VerifyOutcome};
-use hyperion_vault_app_governance::projects::Projects;
 use hyperion_vault_audit::AccessEffect;
 use hyperion_vault_core::policy::{Action, Operation, SecretPermit};
 use hyperion_vault_core::secret::VersionNumber;
 use hyperion_vault_crypto::Plaintext;
 use hyperion_vault_pipeline::query::parse_flag;
 use hyperion_vault_pipeline::{Call, RequestError, respond};
+use hyperion_vault_projects::Projects;
 
 pub(crate) use self::resolved::read as read_resolved;
 use self::sources::Sources;

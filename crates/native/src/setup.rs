@@ -3,8 +3,8 @@
 use axum::http::StatusCode;
 use hyperion_vault_api::access::{SetupReport, SetupRequest};
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app_governance::setup::{Answers, Provider, Setup, SetupResult};
 use hyperion_vault_pipeline::{Call, respond};
+use hyperion_vault_projects::setup::{Answers, Provider, Setup, SetupResult};
 
 use crate::HandlerResult;
 

@@ -10,15 +10,15 @@ use hyperion_vault_api::variable_changes::{
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::secrets::VersionTag;
-use hyperion_vault_app_governance::projects::Projects;
-use hyperion_vault_app_governance::variables::{
-    ChangeFailure, ChangeKind, Edit, EditKind, HistoryQuery, ListedChange, Options, Plan, ProjectFile, Scope,
-    Value, VariableChange, Variables,
-};
 use hyperion_vault_core::secret::VersionNumber;
 use hyperion_vault_core::variable_change::{ChangeId, Reason};
 use hyperion_vault_pipeline::query::{parse_flag, parse_limit};
 use hyperion_vault_pipeline::{Call, respond};
+use hyperion_vault_projects::Projects;
+use hyperion_vault_projects::variables::{
+    ChangeFailure, ChangeKind, Edit, EditKind, HistoryQuery, ListedChange, Options, Plan, ProjectFile, Scope,
+    Value, VariableChange, Variables,
+};
 
 use crate::HandlerResult;
 use crate::secrets::sources::Sources;

@@ -23,9 +23,7 @@ use hyperion_vault_app::secrets::shares::Shares;
 use hyperion_vault_app::secrets::{Secrets, TargetTester};
 use hyperion_vault_app_governance::owners::Owners;
 use hyperion_vault_app_governance::people::People;
-use hyperion_vault_app_governance::projects::Projects;
 use hyperion_vault_app_governance::review::AccessReview;
-use hyperion_vault_app_governance::setup::Setup;
 use hyperion_vault_app_operations::audit::heads::AuditHeads;
 use hyperion_vault_app_operations::audit::trails::AuditTrails;
 use hyperion_vault_app_operations::backup::Backups;
@@ -39,6 +37,8 @@ use hyperion_vault_audit::AuditLog;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, PresentedToken, RequestError, Route};
+use hyperion_vault_projects::Projects;
+use hyperion_vault_projects::setup::Setup;
 
 use crate::endpoints::{self, Endpoint};
 use crate::failure::{HandlerError, HandlerResult, denial, error_kind};

@@ -12,7 +12,6 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hyperion_vault_app::access::service_tokens::{SESSION_PATH, TokenRef};
 use hyperion_vault_app::error::{AppError, TokenProblem};
 use hyperion_vault_app::problem::{Code, Severity};
-use hyperion_vault_app_governance::projects::ListedRule;
 use hyperion_vault_app_operations::problems::Problems;
 use hyperion_vault_core::mount::FixedMount;
 use hyperion_vault_core::name::{SecretName, TokenName};
@@ -22,6 +21,7 @@ use hyperion_vault_core::state::Bearer;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_pipeline::{Call, PresentedToken};
+use hyperion_vault_projects::ListedRule;
 use zeroize::Zeroizing;
 
 use crate::failure::HandlerError;

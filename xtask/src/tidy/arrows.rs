@@ -61,7 +61,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("auth-methods", &["auth", "aws", "api", "formats"]),
     ("auth", &["engine", "crypto"]),
     ("app-operations", &["app-governance", "backup-format"]),
-    ("app-governance", &["app"]),
+    ("app-governance", &["projects"]),
+    ("projects", &["app"]),
     ("app", &["auth", "cluster", "kms", "audit", "sql", "engine", "formats", "totp"]),
     ("engine", &["core"]),
     ("audit", &["audit-format", "platform", "telemetry"]),
@@ -97,7 +98,7 @@ const FOR_TESTS: &[&str] = &["sim", "fixtures", "harness", DEV_FEATURES];
 /// Crates on which only the listed workspace crates may depend directly.
 const RESTRICTED: &[(&str, &[&str])] = &[
     // Its `InternalCall` would let a frontend change the state without an audit record.
-    ("hyperion-vault-cluster", &["app", "app-governance", "app-operations", "raft"]),
+    ("hyperion-vault-cluster", &["app", "app-governance", "app-operations", "projects", "raft"]),
     ("openraft", &["raft"]),
     ("redb", &["raft"]),
     ("jsonwebtoken", &["auth-methods"]),

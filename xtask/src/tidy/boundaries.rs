@@ -57,7 +57,13 @@ const BOUNDARIES: &[Boundary] = &[
     },
     Boundary {
         matches: |path| path.contains("InternalCall"),
-        allowed_in: &["crates/app/", "crates/app-governance/", "crates/app-operations/", "crates/cluster/"],
+        allowed_in: &[
+            "crates/app/",
+            "crates/app-governance/",
+            "crates/app-operations/",
+            "crates/projects/",
+            "crates/cluster/",
+        ],
         advice: "only a use case may skip an audit record or a permit: call one",
     },
     Boundary {

@@ -47,7 +47,7 @@ const CRATES: &[Layers] = &[
     },
     Layers {
         src: "crates/app-governance/src/",
-        layers: &[&["projects", "record", "setup"], &["review", "variables"], &["owners"], &["people"]],
+        layers: &[&["record"], &["review"], &["owners"], &["people"]],
     },
     Layers {
         src: "crates/app-operations/src/",

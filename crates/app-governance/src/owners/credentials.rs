@@ -19,11 +19,11 @@ use hyperion_vault_core::state::table::{service_tokens, tokens};
 use hyperion_vault_core::state::{Bearer, Refusal};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token_limits::LimitError;
+use hyperion_vault_projects::credentials::revocation;
 use zeroize::Zeroizing;
 
 use super::members::level_of;
 use super::{Owners, audited_level, caller_name, parse_level};
-use crate::projects::credentials::revocation;
 use crate::review::SubjectKind;
 
 const NAME_CHARS_MAX: usize = 48;

@@ -16,11 +16,11 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Principal, ProjectPermit};
 use hyperion_vault_core::policy_name::PolicyName;
+use hyperion_vault_projects::find_environment;
 
 pub use item::KeptItem;
 
 use super::{Grantee, Owners, full_folder, parse_level};
-use crate::projects::find_environment;
 use crate::review::kept::{Affected, KeptRoute, Loss};
 use crate::review::routes::{Records, Source};
 use crate::review::{Directory, Grant, Subject, SubjectKind};

@@ -18,9 +18,9 @@ use hyperion_vault_core::setup::{PREVIEW_TTL, PULL_REQUESTS};
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::duration;
+use hyperion_vault_projects::setup::{Answers, Provider, Question, SetupResult, snippet};
 
 use super::{NewCredential, Owners, audited_level, full_folder};
-use crate::setup::{Answers, Provider, Question, SetupResult, snippet};
 
 pub const LOGIN_PROVIDERS: [Provider; 3] = [Provider::GitHub, Provider::GitLab, Provider::Kubernetes];
 

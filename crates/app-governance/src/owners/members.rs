@@ -22,11 +22,11 @@ use hyperion_vault_core::project::{AccessLevel, Environment, Project};
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::table::timeline;
+use hyperion_vault_projects::actor::direct_event;
 
 use super::requests::close_covered;
 use super::temporary::end_grants;
 use super::{Owners, audited_levels, caller_name, parse_level};
-use crate::projects::actor::direct_event;
 use crate::review::{Grant, Holder, Subject, SubjectKind, environment_of};
 
 /// The name of a person or group.
@@ -116,7 +116,7 @@ impl Owners {
         let mut change = RoleChange::default();
         for (name, wanted) in access {
             let wanted = parse_level(wanted)?;
-            let environment = crate::projects::find_environment(project, name)?;
+            let environment = hyperion_vault_projects::find_environment(project, name)?;
             let reach = self.projects.reach(view, project, environment)?;
             for level in [AccessLevel::Read, AccessLevel::Write] {
                 let former = self.projects.former_role(view, mount, &reach, level)?;

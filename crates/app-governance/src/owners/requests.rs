@@ -23,6 +23,8 @@ use hyperion_vault_core::project::{Environment, Project};
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::table::timeline;
 use hyperion_vault_core::time::Seconds;
+use hyperion_vault_projects::participants::{Participant, Participants};
+use hyperion_vault_projects::profile::may_be_one_person;
 
 pub use ask::NewRequest;
 pub use decide::RequestAction;
@@ -30,8 +32,6 @@ pub(super) use hand_back::close_covered;
 pub use list::{ListedRequest, ListedStep, StoredRequest};
 
 use super::Owners;
-use crate::projects::participants::{Participant, Participants};
-use crate::projects::profile::may_be_one_person;
 
 const NO_SUCH_REQUEST: AppError =
     AppError::NotFound("no such request; `hyperion-vault access requests` lists them");

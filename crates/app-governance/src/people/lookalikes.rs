@@ -14,9 +14,9 @@ use hyperion_vault_core::auth::AuthMethod;
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
 use hyperion_vault_core::policy::{Principal, fold_case};
 use hyperion_vault_core::shell::ShellCommand;
+use hyperion_vault_projects::profile::{Profile, are_comparable, stem, usernames};
 
 use super::People;
-use crate::projects::profile::{Profile, are_comparable, stem, usernames};
 use crate::review::{AccessReview, Directory, Scope, Subject, SubjectKind};
 
 /// The most names of one person that each directory is asked about.

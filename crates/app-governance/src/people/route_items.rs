@@ -13,10 +13,10 @@ use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::project_credential::{CredentialRow, ProjectCredential};
 use hyperion_vault_core::state::command::{RevokeServiceToken, RevokeToken, TakeOneTime};
 use hyperion_vault_core::state::{Bearer, Command, find_bearer};
+use hyperion_vault_projects::credentials::revocation;
 
 use super::exposure::{Item, Place, State, Step};
 use super::{Names, People};
-use crate::projects::credentials::revocation;
 use crate::review::routes::holdings::{Holdings, id_of};
 use crate::review::routes::{
     Ending, HeldToken, LoginCredential, OtherLogin, Route, Source, Sources, UsableCredentials, chain_names,

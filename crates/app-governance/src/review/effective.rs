@@ -14,6 +14,7 @@ use hyperion_vault_core::policy::{Attempt, Operation, ProjectPermit};
 use hyperion_vault_core::project::{Environment, Project};
 use hyperion_vault_core::state::table::secrets;
 use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_projects::{Child, unadopted};
 
 use super::concern::Concerned;
 use super::focus::Focus;
@@ -23,7 +24,6 @@ use super::reasons::alone;
 use super::routes::{Members, Origin, Route, Source, Sources, routes};
 use super::subject::Rights;
 use super::{AccessReview, Grant, Question, Scope, Subject, SubjectKind};
-use crate::projects::{Child, unadopted};
 
 /// The most secrets of a folder environment for which access is examined.
 const SECRETS_MAX: usize = 128;

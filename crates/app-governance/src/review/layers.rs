@@ -5,9 +5,9 @@ use hyperion_vault_app::ports::View;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Attempt, Operation};
 use hyperion_vault_core::project::{Environment, Project};
+use hyperion_vault_projects::unverified;
 
 use super::Question;
-use crate::projects::unverified;
 
 const NAMED_MAX: usize = 12;
 

@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::policy::ReviewPermit;
+use hyperion_vault_projects::Projects;
 
 use super::effective::{Effective, Survey};
 use super::ownership::environment_of;
 use super::routes::{Sources, routes};
 use super::{AccessReview, Grant, Subject};
-use crate::projects::Projects;
 
 pub struct Overview {
     pub projects: Vec<AccessToProject>,

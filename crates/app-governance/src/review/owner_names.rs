@@ -4,9 +4,9 @@ use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::identity::IdentityKind;
 use hyperion_vault_core::policy::{AdminPermit, ProjectPermit};
+use hyperion_vault_projects::{NamedOwner, OwnerNames};
 
 use super::{AccessReview, NameScope, Scope, Subject, SubjectKind};
-use crate::projects::{NamedOwner, OwnerNames};
 
 impl OwnerNames for AccessReview {
     fn find_owner<'a>(

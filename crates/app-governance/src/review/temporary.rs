@@ -11,11 +11,11 @@ use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::identity::{Identity, IdentityKind, TemporaryGrant};
 use hyperion_vault_core::state::sealed::{AsStored, Sealable};
 use hyperion_vault_core::state::table::timeline;
+use hyperion_vault_projects::holders::display_name;
 
 use super::directory::{Collector, ROWS_MAX};
 use super::subject::Rights;
 use super::{AccessReview, NameScope, Subject, SubjectKind};
-use crate::projects::holders::display_name;
 
 impl AccessReview {
     /// Adds the grants that are in force to the subjects' rights.

@@ -16,9 +16,9 @@ use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::table::secrets;
 use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_projects::{FolderChange, TokenlessReaders};
 
 use super::AccessReview;
-use crate::projects::{FolderChange, TokenlessReaders};
 use crate::record::{Reader, Recorded};
 
 /// How far back a read counts. It covers a monthly job.

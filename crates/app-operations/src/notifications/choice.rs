@@ -2,12 +2,12 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::owners::full_folder;
-use hyperion_vault_app_governance::projects::{Projects, find_environment};
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{ClusterSetting, SettingKind};
 use hyperion_vault_core::notification::{ChosenEnvironment, Destination, Format, ProjectSelection};
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::state::SAFE_DEFAULTS_SINCE;
+use hyperion_vault_projects::{Projects, find_environment};
 
 use super::{Notifications, changes, input};
 

@@ -25,7 +25,6 @@ use hyperion_vault_app::secrets::wrapping::Wrapping;
 use hyperion_vault_app_governance::owners::Owners;
 use hyperion_vault_app_governance::people::People;
 use hyperion_vault_app_governance::review::{AccessReview, Questions};
-use hyperion_vault_app_governance::setup::Setup;
 use hyperion_vault_app_operations::audit::devices::AuditDevices;
 use hyperion_vault_app_operations::audit::heads::AuditHeads;
 use hyperion_vault_app_operations::audit::trails::AuditTrails;
@@ -41,6 +40,7 @@ use hyperion_vault_http::serve::{ConnectionLimits, Handler, close_after};
 use hyperion_vault_http::tls::ReloadableTls;
 use hyperion_vault_native::{LOCAL_READS_QUERY, NativeApi, mark_stale};
 use hyperion_vault_pipeline::{Frontend, Guard, HostNames, Pipeline, RequestError, Stopping, progress};
+use hyperion_vault_projects::setup::Setup;
 use hyperion_vault_web::WebUi;
 use tokio_util::sync::CancellationToken;
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use hyperion_vault_app::access::tokenless_reads::{ReadAuth, TokenlessReads};
-use hyperion_vault_app_governance::projects::{PreviewExpiry, Projects};
 use hyperion_vault_app_governance::review::AccessReview;
+use hyperion_vault_projects::{PreviewExpiry, Projects};
 
 use super::Components;
 use crate::config::Settings;

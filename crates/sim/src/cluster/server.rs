@@ -37,7 +37,6 @@ use hyperion_vault_app_governance::owners::Owners;
 use hyperion_vault_app_governance::people::People;
 use hyperion_vault_app_governance::record::{AccessRecord, RecordDependencies};
 use hyperion_vault_app_governance::review::{AccessReview, Questions};
-use hyperion_vault_app_governance::setup::Setup;
 use hyperion_vault_app_operations::audit::devices::AuditDevices;
 use hyperion_vault_app_operations::audit::heads::AuditHeads;
 use hyperion_vault_app_operations::audit::trails::{AuditTrails, LocalAuditTrail};
@@ -71,6 +70,7 @@ use hyperion_vault_pipeline::{
     AllowedHosts, Consistency, Frontend, Guard, HostNames, Pipeline, RequestError,
 };
 use hyperion_vault_pki::Pki;
+use hyperion_vault_projects::setup::Setup;
 use hyperion_vault_raft::Node;
 use hyperion_vault_ssh::Ssh;
 use hyperion_vault_telemetry::metrics::Metrics;
@@ -298,7 +298,7 @@ impl Parts {
         let review = AccessReview::new(replica.clone(), grants.clone(), record.clone(), questions);
         People {
             review: review.clone(),
-            projects: hyperion_vault_app_governance::projects::Projects {
+            projects: hyperion_vault_projects::Projects {
                 tokenless_readers: Arc::new(review.clone()),
                 owner_names: Arc::new(review),
                 replica: replica.clone(),

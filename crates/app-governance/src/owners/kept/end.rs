@@ -13,10 +13,10 @@ use hyperion_vault_core::project_credential::ProjectCredential;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::{RevokeToken, TakeOneTime};
 use hyperion_vault_core::state::token_index::TokenProfile;
+use hyperion_vault_projects::credentials::revocation;
 
 use crate::owners::Owners;
 use crate::owners::members::{assignee, remove_grants};
-use crate::projects::credentials::revocation;
 use crate::review::routes::Ending;
 use crate::review::{Grant, Subject, SubjectKind};
 

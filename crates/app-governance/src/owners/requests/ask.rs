@@ -14,12 +14,12 @@ use hyperion_vault_core::project::{AccessLevel, Environment, Project};
 use hyperion_vault_core::state::SAFE_DEFAULTS_SINCE;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::time::Seconds;
+use hyperion_vault_projects::{NOT_REQUESTABLE, project_argument};
 
 use super::plan::{Plan, fill_audit_record};
 use super::{GROUP_DELETED, ListedRequest, RequestContext};
 use crate::owners::temporary::parse_reason;
 use crate::owners::{Owners, parse_level};
-use crate::projects::{NOT_REQUESTABLE, project_argument};
 
 const DURATION_DEFAULT: Seconds = Seconds::new(3_600);
 

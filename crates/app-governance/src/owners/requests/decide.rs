@@ -14,13 +14,13 @@ use hyperion_vault_core::duration::format_secs;
 use hyperion_vault_core::identity::{Identity, IdentityId, TemporaryGrant};
 use hyperion_vault_core::policy::{Denied, Principal};
 use hyperion_vault_core::time::Seconds;
+use hyperion_vault_projects::NO_SUCH_ENVIRONMENT;
+use hyperion_vault_projects::participants::Participant;
 
 use super::plan::{Plan, Planned, fill_audit_record};
 use super::{ALREADY_APPROVED, Case, ListedRequest, NO_SUCH_REQUEST, RequestContext};
 use crate::owners::Owners;
 use crate::owners::temporary::{GrantTerms, parse_reason};
-use crate::projects::NO_SUCH_ENVIRONMENT;
-use crate::projects::participants::Participant;
 use crate::review::ControlledUsers;
 
 /// Maximum attempts while other approvals keep arriving.

@@ -11,10 +11,10 @@ use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Operation, Principal};
 use hyperion_vault_core::project::Project;
 use hyperion_vault_core::time::{Seconds, Timestamp};
+use hyperion_vault_projects::project_argument;
 
 use super::{ALREADY_APPROVED, Case, RequestContext};
 use crate::owners::Owners;
-use crate::projects::project_argument;
 
 /// The most finished requests in a list.
 const FINISHED_LISTED_MAX: usize = 500;

@@ -15,8 +15,8 @@ use hyperion_vault_core::policy::{Acl, AclMounts, Action, Capability, Role};
 use hyperion_vault_core::project::{AccessLevel, Environment, Place, Project, ProjectId};
 use hyperion_vault_core::state::table::kv_mounts;
 use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_projects::roles::invalid_rule;
 
-use crate::projects::roles::invalid_rule;
 use crate::review::reasons::alone;
 use crate::review::routes::RouteAccess;
 use crate::review::subject::Rights;

@@ -23,13 +23,13 @@ use hyperion_vault_core::state::token_index::TokenGroups;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_core::usage::Owner;
+use hyperion_vault_projects::credentials::revocation;
 
 pub(crate) use logins::{LoginCredential, OtherLogin};
 pub(crate) use tokens::{HeldToken, chain_names, live_token};
 
 use super::holdings::{Holdings, WRITE_DELAY_MAX, id_of};
 use super::names::{Methods, Names};
-use crate::projects::credentials::revocation;
 use crate::record::{Confirmation, Credential, PAGE_WAIT, Reader, Recorded, Verdict};
 use crate::review::{AccessReview, Subject, SubjectKind};
 

@@ -1,9 +1,9 @@
 //! The side column of the Access page: how people and machines log in, and the mounts that permissions refer to.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app_governance::setup::Provider;
 use hyperion_vault_auth::Purpose;
 use hyperion_vault_core::auth::AuthMount;
+use hyperion_vault_projects::setup::Provider;
 
 use super::{Lists, tables};
 use crate::handler::admin::links::{self, Area};

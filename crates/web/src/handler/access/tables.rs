@@ -2,9 +2,9 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::review::{Subject, SubjectKind};
-use hyperion_vault_app_governance::setup::Provider;
 use hyperion_vault_core::mount::{KvVersion, Mount};
 use hyperion_vault_core::policy::call::ListDeletedMounts;
+use hyperion_vault_projects::setup::Provider;
 
 use super::{Lists, OVERVIEW_ROWS, show_all, wording};
 use crate::failure::HandlerError;

@@ -16,11 +16,11 @@ mod temporary;
 use std::collections::BTreeMap;
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app_governance::projects::ProjectSummary;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_pipeline::Call;
+use hyperion_vault_projects::ProjectSummary;
 
 use super::{kept, links, notices};
 use crate::failure::HandlerResult;

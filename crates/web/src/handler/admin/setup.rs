@@ -1,8 +1,8 @@
 //! `/ui/setup?provider=`: guided setup of a login, ending with the snippet to paste.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app_governance::setup::{Answers, Provider, Question, SetupResult, Style};
 use hyperion_vault_pipeline::Call;
+use hyperion_vault_projects::setup::{Answers, Provider, Question, SetupResult, Style};
 use zeroize::Zeroizing;
 
 use super::edits::Edits;

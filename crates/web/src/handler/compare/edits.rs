@@ -2,8 +2,8 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::VersionTag;
-use hyperion_vault_app_governance::variables::{Edit, EditKind, Value};
 use hyperion_vault_core::secret::VersionNumber;
+use hyperion_vault_projects::variables::{Edit, EditKind, Value};
 
 use super::stored::Stored;
 use crate::view::{Draft, Intent, Place};

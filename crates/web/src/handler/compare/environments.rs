@@ -1,11 +1,11 @@
 //! Finds the project of a page, and chooses the environments to show.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app_governance::projects::ProjectSummary;
-use hyperion_vault_app_governance::variables::Variables;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::Operation;
 use hyperion_vault_pipeline::Call;
+use hyperion_vault_projects::ProjectSummary;
+use hyperion_vault_projects::variables::Variables;
 
 use super::layers::Recorded;
 use super::{projects, renamed};

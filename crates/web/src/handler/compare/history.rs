@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::VersionTag;
-use hyperion_vault_app_governance::variables::{
-    ChangeKind, HistoryQuery, ListedChange, ListedMap, Scope, VariableChange,
-};
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::policy::Operation;
 use hyperion_vault_core::secret::{Secret, SecretFormat, VersionNumber};
 use hyperion_vault_core::variable_change::ChangeId;
 use hyperion_vault_pipeline::Call;
+use hyperion_vault_projects::variables::{
+    ChangeKind, HistoryQuery, ListedChange, ListedMap, Scope, VariableChange,
+};
 
 use super::draft::{Drafts, malformed};
 use super::stored::{audit, begin_record, end_record, path_of, side_of};

@@ -6,11 +6,11 @@ use std::slice;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::OpenedSecret;
 use hyperion_vault_app::secrets::resolved::{self, Form, OpenedSource, Source, SourceSecret};
-use hyperion_vault_app_governance::projects::{ListedPreview, ProjectSummary};
 use hyperion_vault_core::secret::SecretFormat;
 use hyperion_vault_formats::resolve::{Inputs, KEEP_CASE, inspect};
 use hyperion_vault_formats::{Variables, variable_for_key};
 use hyperion_vault_pipeline::Call;
+use hyperion_vault_projects::{ListedPreview, ProjectSummary};
 
 use super::stored::{Purpose, Stored};
 use crate::failure::HandlerError;

@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use hyperion_vault_app_governance::projects::ProjectSummary;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::secret::{Secret, SecretFormat};
+use hyperion_vault_projects::ProjectSummary;
 
 use crate::handler::admin::{links, project};
 use crate::listing::{LIST_SECRETS_MAX, STAGES, relative_name, stage, stage_order};

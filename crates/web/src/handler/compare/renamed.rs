@@ -3,7 +3,7 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::VersionTag;
-use hyperion_vault_app_governance::projects::ProjectSummary;
+use hyperion_vault_projects::ProjectSummary;
 
 use crate::form::Form;
 use crate::frontend::WebUi;

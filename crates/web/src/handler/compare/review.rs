@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app_governance::variables::{
-    ChangeFailure, ChangeKind, Edit, EditKind, MapPlan, ObjectionKind, Options, Plan, Scope,
-};
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::secret::VersionNumber;
 use hyperion_vault_core::variable_change::Reason;
 use hyperion_vault_formats::resolve::Content;
 use hyperion_vault_pipeline::Call;
+use hyperion_vault_projects::variables::{
+    ChangeFailure, ChangeKind, Edit, EditKind, MapPlan, ObjectionKind, Options, Plan, Scope,
+};
 
 use super::editor::{Step, Submission};
 use super::stored::{Purpose, Stored, begin_record, end_record, unrecorded};

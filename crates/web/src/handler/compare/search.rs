@@ -4,13 +4,13 @@
 use std::collections::BTreeSet;
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app_governance::projects::ProjectSummary;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::limits::BATCH_NAMES_MAX;
 use hyperion_vault_core::policy::Action;
 use hyperion_vault_core::secret::{Secret, SecretFormat};
 use hyperion_vault_formats::Variables;
 use hyperion_vault_pipeline::Call;
+use hyperion_vault_projects::ProjectSummary;
 
 use super::stored::{Purpose, Stored};
 use crate::display::split_at_match;

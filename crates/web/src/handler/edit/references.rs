@@ -2,15 +2,13 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{KeyChanges, VersionTag};
-use hyperion_vault_app_governance::variables::{
-    self, BrokenEnvironment, ChangeFailure, EditKind, Options, Value,
-};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::Operation;
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_formats::resolve::Content;
 use hyperion_vault_pipeline::Call;
+use hyperion_vault_projects::variables::{self, BrokenEnvironment, ChangeFailure, EditKind, Options, Value};
 
 use super::pairs;
 use super::save::{SaveError, input_text};

@@ -1,8 +1,8 @@
 //! The tab for the layers that a project's environments inherit, and the environments and logins that it shares.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app_governance::projects::LayersChange;
 use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_projects::LayersChange;
 
 use super::Request;
 use crate::form::Form;

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app_governance::projects::{
-    Change, ChangeReport, LayersChange, Mode, NewEnvironment, OwnersChange, PutProject,
-};
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::identity::IdentityKind;
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_pipeline::Call;
+use hyperion_vault_projects::{
+    Change, ChangeReport, LayersChange, Mode, NewEnvironment, OwnersChange, PutProject,
+};
 
 use super::layers::LayerTask;
 use super::{Request, Tab, address, members, path_of, request_rules};

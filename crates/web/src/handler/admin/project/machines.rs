@@ -4,10 +4,10 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::owners::{
     LOGIN_PROVIDERS, ListedCredential, NewCredential, ProjectToken, full_folder, login_questions,
 };
-use hyperion_vault_app_governance::projects::{ListedPreview, PreviewAction, PreviewChange};
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::project_preview::PREVIEWS_LEVEL;
 use hyperion_vault_pipeline::Call;
+use hyperion_vault_projects::{ListedPreview, PreviewAction, PreviewChange};
 
 use super::{Request, Tab, address};
 use crate::failure::HandlerResult;

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::owners::Grantee;
-use hyperion_vault_app_governance::projects::OwnerSummary;
 use hyperion_vault_app_governance::review::{Effective, Holder};
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::identity::IdentityKind;
 use hyperion_vault_pipeline::Call;
+use hyperion_vault_projects::OwnerSummary;
 
 use super::{Request, Tab, access_table, temporary};
 use crate::failure::HandlerResult;

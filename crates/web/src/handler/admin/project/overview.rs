@@ -1,7 +1,7 @@
 //! A project's first tab: its problems and environments.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app_governance::projects::EnvironmentSummary;
+use hyperion_vault_projects::EnvironmentSummary;
 
 use super::{Request, environment_address};
 use crate::response::secret_url;

@@ -1,8 +1,8 @@
 //! The tab for who may ask for each of a project's environments, and who approves.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app_governance::projects::{ListedRule, RuleChange};
 use hyperion_vault_pipeline::query::parse_number;
+use hyperion_vault_projects::{ListedRule, RuleChange};
 
 use super::Request;
 use crate::display;

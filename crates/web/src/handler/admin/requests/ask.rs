@@ -4,11 +4,11 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::owners::NewRequest;
-use hyperion_vault_app_governance::projects::ListedRule;
 use hyperion_vault_core::policy::{Denied, Operation};
 use hyperion_vault_core::project::are_nested;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::{Call, RequestError};
+use hyperion_vault_projects::ListedRule;
 
 use super::{address, duration_input, parent};
 use crate::display;

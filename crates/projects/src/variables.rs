@@ -1,0 +1,210 @@
+//! Changes of variables: a list of edits to the maps of one project, which is planned, checked, committed, listed and
+//! undone as a whole. See ADR 0114.
+//!
+//! Start with [`Variables::change`]. It applies the edits to a draft, checks the environments that the draft affects,
+//! and commits it.
+
+mod check;
+mod commit;
+mod draft;
+mod edits;
+mod history;
+mod model;
+mod timeline;
+mod undo;
+mod versions;
+mod whole_secrets;
+
+use std::time::Duration;
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::ports::View;
+use hyperion_vault_app::secrets::environments::project_row;
+pub use hyperion_vault_app::secrets::variable_map::Value;
+use hyperion_vault_app::state::replica::request::{self, Basis};
+use hyperion_vault_audit::{AccessEffect, Action, AuditContext};
+use hyperion_vault_core::auth::ClusterSetting;
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::policy::{Operation, Principal};
+use hyperion_vault_core::project::Project;
+use hyperion_vault_core::variable_change::ChangeId;
+use tokio::time::Instant;
+
+use self::commit::Committed;
+use self::draft::Draft;
+pub use self::history::HISTORY_PAGE_MAX;
+pub use self::model::{
+    ChangeFailure, ChangeKind, Edit, EditKind, HistoryPage, HistoryQuery, ListedChange, ListedMap, MapPlan,
+    Objection, ObjectionKind, Options, Plan, ProjectFile, Scope, VariableChange,
+};
+use self::undo::FoundChange;
+use crate::Projects;
+pub use crate::references::{BrokenEnvironment, BrokenReference};
+
+pub const EDITS_MAX: usize = 10_000;
+/// How long to plan again while other nodes change the same maps.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Copy)]
+pub struct Variables<'a> {
+    projects: &'a Projects,
+    /// Whether reads are allowed from the caller's address.
+    is_read_address_allowed: bool,
+}
+
+/// A name, and the caller as they act in its mount.
+#[derive(Clone)]
+struct Located {
+    caller: Principal,
+    name: SecretName,
+}
+
+/// Where the edits of a change come from.
+#[derive(Clone, Copy)]
+enum Request<'a> {
+    Edits(&'a [Edit]),
+    Undo(&'a FoundChange),
+}
+
+impl<'a> Variables<'a> {
+    #[must_use]
+    pub fn new(projects: &'a Projects, is_read_address_allowed: bool) -> Variables<'a> {
+        Variables { projects, is_read_address_allowed }
+    }
+
+    /// Makes all of the edits or none. A dry run makes the same plan, and fails for the same reasons.
+    pub async fn change(
+        &self,
+        caller: &Principal,
+        edits: &[Edit],
+        options: &Options,
+        audit: &mut AuditContext,
+    ) -> Result<Plan, ChangeFailure> {
+        describe(options, audit);
+        let Some(first) = edits.first().filter(|_| edits.len() <= EDITS_MAX) else {
+            return Err(AppError::Invalid(format!("a change needs 1 to {EDITS_MAX} edits")).into());
+        };
+        let first = self.locate(caller, &first.map)?;
+        first.name_in(audit);
+        first.authorize_edit()?;
+        self.catch_up().await?;
+        Box::pin(self.carry_out(caller, &first, Request::Edits(edits), options, audit)).await
+    }
+
+    /// Takes back a change, or the last one in `scope`, in all of its maps. The plan is empty if that is done already.
+    pub async fn undo(
+        &self,
+        caller: &Principal,
+        scope: &Scope,
+        id: Option<ChangeId>,
+        options: &Options,
+        audit: &mut AuditContext,
+    ) -> Result<Plan, ChangeFailure> {
+        describe(options, audit);
+        self.catch_up().await?;
+        let found = self.find_change(caller, scope, id, audit)?;
+        found.first.name_in(audit);
+        Box::pin(self.carry_out(caller, &found.first, Request::Undo(&found), options, audit)).await
+    }
+
+    /// `first` is one of the maps to change, and decides the mount and the project.
+    async fn carry_out(
+        &self,
+        caller: &Principal,
+        first: &Located,
+        request: Request<'_>,
+        options: &Options,
+        audit: &mut AuditContext,
+    ) -> Result<Plan, ChangeFailure> {
+        let Projects { replica, secrets, .. } = self.projects;
+        let project = self.project_of(&replica.view(), &first.name)?;
+        let _lock = if options.is_dry_run {
+            None
+        } else {
+            secrets.lock_variables(project.as_ref().map_or(&first.name, |project| &project.folder)).await?
+        };
+        let deadline = Instant::now() + RETRY_TIMEOUT;
+        while Instant::now() < deadline {
+            let view = replica.view();
+            let mut draft = Draft::new(*self, &view, first, options)?;
+            match request {
+                Request::Edits(edits) => Box::pin(draft.apply(caller, edits)).await?,
+                Request::Undo(found) => Box::pin(draft.undo(found)).await?,
+            }
+            Box::pin(draft.check()).await?;
+            if !draft.plan.objections.is_empty() || !(draft.plan.broken.is_empty() || options.allow_broken) {
+                return Err(ChangeFailure::Refused(Box::new(draft.plan)));
+            }
+            match Box::pin(draft.commit(audit)).await? {
+                Committed::Done => return Ok(draft.plan),
+                Committed::Outdated => {
+                    audit.restart();
+                    replica.barrier().await?;
+                }
+            }
+        }
+        let message = "too many concurrent changes to these variables; try again";
+        Err(AppError::unavailable(message, "repeated write conflicts").into())
+    }
+
+    /// Neither a refusal nor a plan without effect may rest on stale state.
+    async fn catch_up(&self) -> Result<(), AppError> {
+        if request::basis() == Some(Basis::Current) { Ok(()) } else { self.projects.replica.barrier().await }
+    }
+
+    fn locate(&self, caller: &Principal, text: &str) -> Result<Located, AppError> {
+        let (caller, name) = self.projects.mounts.locate(caller, text)?;
+        let name = caller.mount.name(name.trim_end_matches('/'));
+        let name = name.map_err(|rule| AppError::Invalid(format!("the name of a map {rule}")))?;
+        Ok(Located { caller, name })
+    }
+
+    fn project_of(&self, view: &View, name: &SecretName) -> Result<Option<Project>, AppError> {
+        let row = project_row(view, name)?.map(|row| self.projects.grants.authentic(row)).transpose()?;
+        Ok(match row.flatten().map(|row| row.setting) {
+            Some(ClusterSetting::Project(project)) => Some(*project),
+            _ => None,
+        })
+    }
+
+    fn may_read(&self, caller: &Principal, name: &SecretName) -> bool {
+        self.is_read_address_allowed && caller.may(Operation::Read, name)
+    }
+
+    fn authorize_read(&self, map: &Located) -> Result<(), AppError> {
+        map.caller.authorize(Operation::Read, &map.name)?;
+        if self.is_read_address_allowed {
+            return Ok(());
+        }
+        Err(AppError::denied("this needs to read the variables, and reads are not allowed from this address"))
+    }
+}
+
+/// The request's own record neither writes nor discloses a value. Each map that is written gets another.
+fn describe(options: &Options, audit: &mut AuditContext) {
+    if options.is_dry_run {
+        audit.detail("dry run");
+        audit.set_effect(AccessEffect::Undisclosed);
+    } else {
+        audit.refine_action(Action::SecretChange);
+    }
+}
+
+impl Located {
+    /// Another name in the same mount.
+    fn at(&self, name: &SecretName) -> Located {
+        Located { caller: self.caller.clone(), name: name.clone() }
+    }
+
+    fn authorize_edit(&self) -> Result<(), AppError> {
+        if !self.caller.may(Operation::Patch, &self.name) {
+            self.caller.authorize(Operation::Update, &self.name)?;
+        }
+        Ok(())
+    }
+
+    fn name_in(&self, audit: &mut AuditContext) {
+        audit.set_mount(self.caller.mount.additional_path());
+        audit.set_name(self.name.as_str());
+    }
+}

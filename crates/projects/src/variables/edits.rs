@@ -1,0 +1,367 @@
+//! Applies an author's edits to a draft, and finds their conflicts with what others have changed.
+
+use std::sync::Arc;
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::secrets::VersionTag;
+use hyperion_vault_app::secrets::resolved::Form;
+use hyperion_vault_app::secrets::variable_map::{Value, VariableMap};
+use hyperion_vault_core::error_code::ErrorCode;
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::secret::VersionNumber;
+use hyperion_vault_core::variable_change::{ChangeId, RENAMES_MAX};
+use hyperion_vault_formats::keys::{RenameError, Renaming};
+use hyperion_vault_formats::limits::KEY_BYTES_MAX;
+use hyperion_vault_formats::variable_for_key;
+
+use super::draft::{Draft, DraftMap, variable_of};
+use super::versions::{StoredMap, previous, renames_of};
+use super::{ChangeKind, Edit, EditKind, Located, Objection, ObjectionKind};
+use crate::references::Stack;
+
+/// The most edits in one change that go through whole maps: renames, and restores without a name or a version.
+const COSTLY_EDITS_MAX: usize = 256;
+
+/// What became of one edit.
+enum Effect {
+    /// The keys that it changed. It may have changed none.
+    Changed(Vec<String>),
+    /// It moved a value, whatever that is by now.
+    Renamed,
+    /// The variable to remove, rename or restore does not exist.
+    Missing,
+    Invalid(String),
+}
+
+impl EditKind {
+    fn name(&self) -> &str {
+        match self {
+            EditKind::Set { name, .. }
+            | EditKind::Remove { name }
+            | EditKind::Copy { name, .. }
+            | EditKind::Rename { from: name, .. } => name,
+            EditKind::Restore { name, .. } => name.as_deref().unwrap_or_default(),
+        }
+    }
+
+    fn is_costly(&self) -> bool {
+        use EditKind::{Rename, Restore};
+        matches!(self, Rename { .. } | Restore { name: None, .. } | Restore { version: None, .. })
+    }
+}
+
+impl Draft<'_> {
+    pub(super) async fn apply(&mut self, caller: &Principal, edits: &[Edit]) -> Result<(), AppError> {
+        if edits.iter().filter(|edit| edit.kind.is_costly()).count() > COSTLY_EDITS_MAX {
+            let message = format!("a change can have at most {COSTLY_EDITS_MAX} renames and rollbacks");
+            return Err(AppError::Invalid(message));
+        }
+        for (index, edit) in edits.iter().enumerate() {
+            let at = self.variables.locate(caller, &edit.map)?;
+            self.admit(&at, edit)?;
+            let map = self.load(&at).await?;
+            let objections = match edit.seen.filter(|seen| !seen.matches_secret(&map.stored.secret)) {
+                Some(_) => {
+                    vec![(edit.kind.name().to_owned(), ObjectionKind::Replaced { current: map.tag() })]
+                }
+                None => {
+                    let renamed = map.renames.get_key_value(&*variable_of(edit.kind.name()));
+                    let renamed = renamed.map(|(to, from)| (to.clone(), from.clone()));
+                    let mut effect = self.edit(caller, &at, &edit.kind).await?;
+                    // Others know a key that an earlier edit renamed by its stored name.
+                    if let (Effect::Changed(keys), Some((to, from))) = (&mut effect, renamed) {
+                        keys.iter_mut().filter(|key| **key == to).for_each(|key| key.clone_from(&from));
+                    }
+                    self.judge(&at.name, index, edit, effect).await?
+                }
+            };
+            let objection = |(name, kind)| Objection { edit: Some(index), map: at.name.clone(), name, kind };
+            self.plan.objections.extend(objections.into_iter().map(objection));
+        }
+        Ok(())
+    }
+
+    fn admit(&self, at: &Located, edit: &Edit) -> Result<(), AppError> {
+        at.authorize_edit()?;
+        if matches!(edit.kind, EditKind::Rename { .. } | EditKind::Restore { .. }) {
+            self.variables.authorize_read(at)?;
+        }
+        if !self.is_in_reach(&at.name)? {
+            return Err(AppError::Invalid(format!(
+                "{} and {} are in different projects or mounts, so they need separate changes",
+                self.first.name, at.name
+            )));
+        }
+        if edit.seen.is_none() && self.variables.projects.secrets.requires_check_and_set(&at.name)? {
+            let message = format!(
+                "check-and-set is required for {} (cas_required): send the version that you saw",
+                at.name
+            );
+            return Err(AppError::Rejected(ErrorCode::VersionRequired, message));
+        }
+        Ok(())
+    }
+
+    async fn edit(&mut self, caller: &Principal, at: &Located, kind: &EditKind) -> Result<Effect, AppError> {
+        let is_exact = self.options.has_exact_keys;
+        Ok(match kind {
+            EditKind::Set { name, value } => self.map(&at.name)?.set(name, value.clone(), is_exact),
+            EditKind::Remove { name } => self.map(&at.name)?.remove(name, is_exact),
+            EditKind::Rename { from, to } => self.rename(at, from, to).await?,
+            EditKind::Restore { name, version } => self.restore(&at.name, name.as_deref(), *version).await?,
+            EditKind::Copy { name, from, seen } => {
+                let source = self.variables.locate(caller, from)?;
+                self.variables.authorize_read(&source)?;
+                if let Some(seen) = seen
+                    && self.has_changed(&source, name, *seen).await?
+                {
+                    return Ok(Effect::Invalid(format!(
+                        "{name} in {} was changed in the meantime; to copy its new value, save again",
+                        source.name
+                    )));
+                }
+                let found = self.load(&source).await?;
+                let key = found.keys_of(name, is_exact).into_iter().next();
+                let Some(value) = key.and_then(|key| found.after.get(&key)).cloned() else {
+                    return Ok(Effect::Invalid(self.describe_missing(&source.name, name).await?));
+                };
+                let map = self.map(&at.name)?;
+                map.copied_from.insert(source.name);
+                map.set(name, value, is_exact)
+            }
+        })
+    }
+
+    async fn has_changed(
+        &mut self,
+        at: &Located,
+        variable: &str,
+        since: VersionNumber,
+    ) -> Result<bool, AppError> {
+        let is_exact = self.options.has_exact_keys;
+        let map = self.load(at).await?;
+        let stored = Arc::clone(&map.stored);
+        let latest = Arc::clone(&map.before);
+        let seen = self.versions.open(&stored, since).await?;
+        Ok(seen.is_none_or(|seen| find(&seen, variable, is_exact) != find(&latest, variable, is_exact)))
+    }
+
+    /// Returns the objections to an edit, each with the key that it concerns.
+    async fn judge(
+        &mut self,
+        name: &SecretName,
+        index: usize,
+        edit: &Edit,
+        effect: Effect,
+    ) -> Result<Vec<(String, ObjectionKind)>, AppError> {
+        let variable = edit.kind.name().to_owned();
+        let map = self.map(name)?;
+        let current = map.tag();
+        let outdated = edit.seen.as_ref().map(VersionTag::number).filter(|seen| *seen != current.number());
+        let is_readable = map.is_readable;
+        let stored = Arc::clone(&map.stored);
+        let latest = Arc::clone(&map.before);
+        let seen = match outdated.filter(|_| is_readable) {
+            Some(number) => self.versions.open(&stored, number).await?,
+            None => None,
+        };
+        let was_seen =
+            seen.as_ref().is_some_and(|seen| find(seen, &variable, self.options.has_exact_keys).is_some());
+        let keys = match effect {
+            Effect::Invalid(message) => return Ok(vec![(variable, ObjectionKind::Invalid(message))]),
+            // Comparing the variable would tell its history to someone who may not read it.
+            _ if !is_readable => {
+                let conflict =
+                    outdated.map(|_| (variable, ObjectionKind::Conflict { author: None, current }));
+                return Ok(Vec::from_iter(conflict));
+            }
+            Effect::Renamed => return Ok(Vec::new()),
+            Effect::Missing if !was_seen => {
+                let message = self.describe_missing(name, &variable).await?;
+                return Ok(vec![(variable, ObjectionKind::Invalid(message))]);
+            }
+            Effect::Missing if matches!(edit.kind, EditKind::Rename { .. }) => vec![variable],
+            Effect::Missing => Vec::new(),
+            Effect::Changed(keys) => keys,
+        };
+        if keys.is_empty() {
+            self.plan.unchanged.push(index);
+        }
+        let Some(since) = outdated else { return Ok(Vec::new()) };
+        let mut conflicts = Vec::new();
+        for key in keys {
+            if seen.as_ref().is_none_or(|seen| seen.get(&key) != latest.get(&key)) {
+                let conflict = self.conflict(name, &key, since).await?;
+                conflicts.push((key, conflict));
+            }
+        }
+        Ok(conflicts)
+    }
+
+    async fn rename(&mut self, at: &Located, from: &str, to: &str) -> Result<Effect, AppError> {
+        let is_exact = self.options.has_exact_keys;
+        let has_map = |stack: &&Stack| stack.sources.iter().any(|source| source.contains(&at.name));
+        let expands =
+            self.options.file.expands || self.stacks.iter().filter(has_map).any(|stack| stack.expands);
+        let map = self.map(&at.name)?;
+        let Some(from) = map.keys_of(from, is_exact).into_iter().next() else { return Ok(Effect::Missing) };
+        if variable_for_key(to).is_none_or(|variable| variable != to) || to.len() > KEY_BYTES_MAX {
+            return Ok(Effect::Invalid(RenameError::InvalidName.to_string()));
+        }
+        if map.keys_of(to, false).iter().any(|key| *key != from || key == to) {
+            return Ok(Effect::Invalid(format!("{}: {}", at.name, RenameError::Taken(to.to_owned()))));
+        }
+        if map.renames.len() == RENAMES_MAX {
+            return Ok(Effect::Invalid(format!(
+                "a change can rename at most {RENAMES_MAX} variables of a map"
+            )));
+        }
+        map.rename(&from, to);
+        let renaming = Renaming { mount: at.caller.mount.path(), map: at.name.as_str(), from: &from, to };
+        // Otherwise, `${…}` is literal text.
+        if expands {
+            map.follow(&renaming, true)?;
+        }
+        self.follow_in_inheriting_maps(at, &renaming).await?;
+        Ok(Effect::Renamed)
+    }
+
+    /// A map that the author may not read and change keeps its references, and the check then finds them broken.
+    async fn follow_in_inheriting_maps(
+        &mut self,
+        at: &Located,
+        renaming: &Renaming<'_>,
+    ) -> Result<(), AppError> {
+        let expanded = self.stacks.iter().filter(|stack| stack.expands || self.options.file.expands);
+        let later = expanded.map(|stack| {
+            let later = stack.sources.iter().skip_while(|source| source.path != at.name).skip(1);
+            Vec::from_iter(later.filter(|source| source.form == Form::Map).map(|source| at.at(&source.path)))
+        });
+        for maps in Vec::from_iter(later) {
+            let mut is_overridden = false;
+            for other in maps {
+                if !self.variables.may_read(&other.caller, &other.name) {
+                    break;
+                }
+                let may_change = other.authorize_edit().is_ok() && self.is_in_reach(&other.name)?;
+                let map = match self.load(&other).await {
+                    Err(AppError::Conflict(_) | AppError::Invalid(_)) => break,
+                    loaded => loaded?,
+                };
+                is_overridden |= !map.keys_of(renaming.from, false).is_empty();
+                if may_change {
+                    map.follow(renaming, !is_overridden)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn restore(
+        &mut self,
+        name: &SecretName,
+        variable: Option<&str>,
+        version: Option<VersionNumber>,
+    ) -> Result<Effect, AppError> {
+        let is_exact = self.options.has_exact_keys;
+        let map = self.map(name)?;
+        let stored = Arc::clone(&map.stored);
+        let latest = Arc::clone(&map.before);
+        let is_same = |earlier: &VariableMap| {
+            variable.is_some_and(|variable| {
+                let value = |map| find(map, variable, is_exact).map(|(_, value)| value);
+                value(earlier) == value(&latest)
+            })
+        };
+        let mut number = version.unwrap_or(previous(stored.secret.current));
+        let earlier = loop {
+            match self.versions.open(&stored, number).await?.filter(|_| number > VersionNumber::NONE) {
+                Some(earlier) if version.is_none() && is_same(&earlier) => number = previous(number),
+                earlier => break earlier,
+            }
+        };
+        let is_in = |map: &VariableMap| variable.is_none_or(|name| find(map, name, is_exact).is_some());
+        let Some(earlier) = earlier else {
+            let subject = variable.map_or(name.to_string(), |variable| format!("{variable} in {name}"));
+            return Ok(match version {
+                Some(number) => Effect::Invalid(format!("{name} has no readable version {}", number.get())),
+                None if is_in(&latest) => Effect::Invalid(format!("no earlier value of {subject} is stored")),
+                None => Effect::Missing,
+            });
+        };
+        if !is_in(&latest) && !is_in(&earlier) {
+            return Ok(Effect::Missing);
+        }
+        if let Some(variable) = variable.filter(|_| version.is_none())
+            && let Some(refusal) = self.refuse_half_rename(&stored, number, variable)
+        {
+            return Ok(refusal);
+        }
+        let map = self.map(name)?;
+        let mut keys = match variable {
+            Some(variable) => {
+                let mut keys = map.keys_of(variable, is_exact);
+                keys.extend(find(&earlier, variable, is_exact).map(|(key, _)| key.to_owned()));
+                keys
+            }
+            None => earlier.differences(&map.after).all().map(str::to_owned).collect(),
+        };
+        keys.retain(|key| map.put(key, earlier.get(key).cloned()));
+        map.has_restored |= !keys.is_empty();
+        Ok(Effect::Changed(keys))
+    }
+
+    /// If the version after `number` gave the variable its name, a rollback would leave its value under neither name.
+    fn refuse_half_rename(&self, map: &StoredMap, number: VersionNumber, variable: &str) -> Option<Effect> {
+        let version = map.history.version(number.next())?;
+        let before = self.versions.get(map, number)?;
+        let after = self.versions.get(map, version.number)?;
+        let from = renames_of(version, &before, &after).remove(&*variable_of(variable))?;
+        Some(Effect::Invalid(format!(
+            "the last change of {variable} in {} renamed it from {from}; to take that back, run `env undo {}`, or rename it with `env mv`",
+            map.secret.name,
+            ChangeId::of(&map.secret.id, version)
+        )))
+    }
+}
+
+fn find<'m>(map: &'m VariableMap, name: &'m str, is_exact: bool) -> Option<(&'m str, &'m Value)> {
+    let spelled = || map.iter().find(|(key, _)| variable_of(key) == variable_of(name));
+    map.get(name).map(|value| (name, value)).or_else(|| if is_exact { None } else { spelled() })
+}
+
+impl DraftMap {
+    fn set(&mut self, name: &str, value: Value, is_exact: bool) -> Effect {
+        if name.is_empty() || name.len() > KEY_BYTES_MAX || name.chars().any(char::is_control) {
+            let rule = format!("a name must have 1 to {KEY_BYTES_MAX} bytes and no control characters");
+            return Effect::Invalid(rule);
+        }
+        self.written.insert(name.to_owned(), ChangeKind::Written);
+        let key = self.keys_of(name, is_exact).into_iter().next().unwrap_or_else(|| name.to_owned());
+        Effect::Changed(if self.put(&key, Some(value)) { vec![key] } else { Vec::new() })
+    }
+
+    fn remove(&mut self, name: &str, is_exact: bool) -> Effect {
+        self.written.insert(name.to_owned(), ChangeKind::Removed);
+        let mut keys = self.keys_of(name, is_exact);
+        keys.retain(|key| self.put(key, None));
+        if keys.is_empty() { Effect::Missing } else { Effect::Changed(keys) }
+    }
+
+    /// Rewrites the references that name the renamed key's map, and with `by_variable` those that name only the variable.
+    fn follow(&mut self, renaming: &Renaming<'_>, by_variable: bool) -> Result<(), AppError> {
+        let mut rewritten = Vec::new();
+        for (key, value) in self.after.iter() {
+            if let Some(text) = renaming.rewrite(&value.to_text(), by_variable) {
+                let value = if value.is_text() { Value::text(&text) } else { Value::json(&text)? };
+                rewritten.push((key.to_owned(), value));
+            }
+        }
+        for (key, value) in rewritten {
+            self.put(&key, Some(value));
+            self.followed.insert(key);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,245 @@
+//! The requests and results of changes of variables.
+
+use std::fmt;
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::secrets::VersionTag;
+use hyperion_vault_app::secrets::variable_map::Value;
+use hyperion_vault_core::error_code::ErrorCode;
+use hyperion_vault_core::name::{Author, SecretName};
+use hyperion_vault_core::secret::VersionNumber;
+use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_core::variable_change::{ChangeId, Reason};
+
+use crate::references::{BrokenEnvironment, listed, refusal};
+
+/// One step of a change. It sees the steps before it.
+pub struct Edit {
+    /// A name in the caller's mount, or a full path.
+    pub map: String,
+    /// The version that the author saw. Without one, the edit conflicts with nothing.
+    pub seen: Option<VersionTag>,
+    pub kind: EditKind,
+}
+
+pub enum EditKind {
+    Set {
+        name: String,
+        value: Value,
+    },
+    Remove {
+        name: String,
+    },
+    /// Takes along the expiry date, and the references in this map and in those that inherit the variable.
+    Rename {
+        from: String,
+        to: String,
+    },
+    /// Takes the variable from the map `from`, without its layers.
+    Copy {
+        name: String,
+        from: String,
+        /// The version of `from` that the author saw. The copy is refused if the variable has changed since.
+        seen: Option<VersionNumber>,
+    },
+    /// Makes one variable, or all, what they were in `version`, or else before their last change.
+    Restore {
+        name: Option<String>,
+        version: Option<VersionNumber>,
+    },
+}
+
+#[derive(Default)]
+pub struct Options {
+    pub reason: Option<Reason>,
+    pub is_dry_run: bool,
+    /// Makes the change even if an environment could not start afterwards.
+    pub allow_broken: bool,
+    /// Otherwise, `DB_HOST` also means a key that is stored as `db.host`.
+    pub has_exact_keys: bool,
+    pub file: ProjectFile,
+}
+
+/// What the author's project file provides, so that references can use it.
+#[derive(Default)]
+pub struct ProjectFile {
+    pub variables: Vec<String>,
+    /// The paths of further layers.
+    pub layers: Vec<String>,
+    /// Secrets and folders.
+    pub expand_from: Vec<String>,
+    pub expands: bool,
+}
+
+#[derive(Default)]
+pub struct Plan {
+    /// Set once the change is made.
+    pub id: Option<ChangeId>,
+    pub undoes: Option<ChangeId>,
+    /// The maps that change.
+    pub maps: Vec<MapPlan>,
+    /// The indexes of the edits that have no effect.
+    pub unchanged: Vec<usize>,
+    pub objections: Vec<Objection>,
+    pub broken: Vec<BrokenEnvironment>,
+    /// Effects that the author may not expect.
+    pub notes: Vec<String>,
+}
+
+pub struct MapPlan {
+    pub map: SecretName,
+    /// The new version once the change is made, and until then the current one.
+    pub version: VersionTag,
+    pub variables: Vec<VariableChange>,
+    /// The keys whose references followed a rename.
+    pub followed: Vec<String>,
+}
+
+pub struct VariableChange {
+    pub name: String,
+    pub kind: ChangeKind,
+    /// The values are set only in a history that shows them.
+    pub before: Option<Value>,
+    pub after: Option<Value>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ChangeKind {
+    Added,
+    Changed,
+    Removed,
+    Renamed {
+        from: String,
+    },
+    /// Set by an author who may not learn what the map had before.
+    Written,
+}
+
+impl ChangeKind {
+    #[must_use]
+    pub fn as_str(&self) -> &'static str {
+        match self {
+            ChangeKind::Added => "added",
+            ChangeKind::Changed => "changed",
+            ChangeKind::Removed => "removed",
+            ChangeKind::Renamed { .. } => "renamed",
+            ChangeKind::Written => "written",
+        }
+    }
+}
+
+/// Why an edit cannot be made.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Objection {
+    /// The edit's index. An undo has none.
+    pub edit: Option<usize>,
+    pub map: SecretName,
+    /// Empty if it concerns the whole map.
+    pub name: String,
+    pub kind: ObjectionKind,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ObjectionKind {
+    /// Someone changed the variable after the version that was seen or undone.
+    Conflict {
+        author: Option<Author>,
+        current: VersionTag,
+    },
+    /// The version that was seen belongs to another secret of that name.
+    Replaced {
+        current: VersionTag,
+    },
+    Invalid(String),
+}
+
+impl fmt::Display for Objection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Objection { map, name, .. } = self;
+        match &self.kind {
+            ObjectionKind::Conflict { author, .. } => {
+                let by = author.as_ref().map(|author| format!(" by {}", author.as_str())).unwrap_or_default();
+                let subject = if name.is_empty() { map.to_string() } else { format!("{name} in {map}") };
+                write!(f, "{subject} was changed{by} in the meantime")
+            }
+            ObjectionKind::Replaced { .. } => write!(f, "{map} was replaced by another map in the meantime"),
+            ObjectionKind::Invalid(message) => f.write_str(message),
+        }
+    }
+}
+
+pub enum ChangeFailure {
+    /// The plan has objections, or breaks an environment.
+    Refused(Box<Plan>),
+    Failed(AppError),
+}
+
+impl From<AppError> for ChangeFailure {
+    fn from(error: AppError) -> ChangeFailure {
+        ChangeFailure::Failed(error)
+    }
+}
+
+impl From<ChangeFailure> for AppError {
+    fn from(failure: ChangeFailure) -> AppError {
+        let plan = match failure {
+            ChangeFailure::Refused(plan) => plan,
+            ChangeFailure::Failed(error) => return error,
+        };
+        if plan.objections.is_empty() {
+            return refusal(&plan.broken);
+        }
+        let mut sentences = Vec::from_iter(plan.objections.iter().map(Objection::to_string));
+        sentences.dedup();
+        let message = format!("nothing was changed: {}", listed(&sentences));
+        if plan.objections.iter().all(|objection| matches!(objection.kind, ObjectionKind::Invalid(_))) {
+            return AppError::Invalid(message);
+        }
+        AppError::Rejected(ErrorCode::VersionMismatch, message)
+    }
+}
+
+pub enum Scope {
+    /// Each with its layers.
+    Maps(Vec<String>),
+    /// Every map in the project that the caller can read, and their layers.
+    Project(String),
+}
+
+pub struct HistoryQuery {
+    pub scope: Scope,
+    /// Lists only this variable, and the changes that affect it.
+    pub variable: Option<String>,
+    /// The `next` of the previous page.
+    pub before: Option<ChangeId>,
+    pub limit: usize,
+    pub shows_values: bool,
+}
+
+pub struct HistoryPage {
+    /// Newest first.
+    pub changes: Vec<ListedChange>,
+    /// Set unless this page is the last, even if it is short.
+    pub next: Option<ChangeId>,
+}
+
+pub struct ListedChange {
+    pub id: ChangeId,
+    pub at: Timestamp,
+    pub author: Option<Author>,
+    pub reason: Option<Reason>,
+    pub undoes: Option<ChangeId>,
+    pub maps: Vec<ListedMap>,
+    /// How many maps it changed besides those listed.
+    pub other_maps: usize,
+}
+
+pub struct ListedMap {
+    pub map: SecretName,
+    pub version: VersionNumber,
+    /// Whether the map is listed only because one in the scope inherits it.
+    pub is_layer: bool,
+    /// The nearest earlier version that can be read. `None` if the variables are unknown.
+    pub compared_with: Option<VersionNumber>,
+    pub variables: Vec<VariableChange>,
+}
