@@ -38,7 +38,7 @@ pub(crate) use encode::encoded_bytes;
 pub use encode::{EncodeError, encode_after};
 pub use feature_level::{
     ACCOUNTS_SINCE, FEATURE_FLOOR, FEATURE_LEVEL, FIRST_FEATURE_LEVEL, ORIGINS_SINCE, SAFE_DEFAULTS_SINCE,
-    UnsupportedLevel,
+    UnsupportedLevel, WHOLE_ENVIRONMENTS_SINCE,
 };
 #[cfg(test)]
 use feature_level::{

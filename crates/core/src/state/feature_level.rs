@@ -7,11 +7,14 @@
 pub const FIRST_FEATURE_LEVEL: u32 = 1;
 
 /// The highest level that this build can decode and apply.
-pub const FEATURE_LEVEL: u32 = 19;
+pub const FEATURE_LEVEL: u32 = 20;
 
 /// The previous release's level. Use cases assume it: below it, a node serves only what an admin needs to complete the
 /// upgrade. Applying a log entry must not assume it, because old entries are replayed at their own level.
-pub const FEATURE_FLOOR: u32 = 18;
+pub const FEATURE_FLOOR: u32 = 19;
+
+/// The first level of release 0.10.0. From it on, every caller reads the same form of an environment.
+pub const WHOLE_ENVIRONMENTS_SINCE: u32 = 20;
 
 /// The first level of release 0.9.0.
 pub const SAFE_DEFAULTS_SINCE: u32 = 19;
