@@ -12,9 +12,7 @@ use hyperion_vault_app::state::batch::batch;
 use hyperion_vault_app::state::replica::ChangeError;
 use hyperion_vault_audit::{AuditContext, Outcome as AuditOutcome};
 use hyperion_vault_cluster::InternalCall;
-use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::policy::ProjectPermit;
-use hyperion_vault_core::state::SAFE_DEFAULTS_SINCE;
 use hyperion_vault_core::state::{Command, Outcome, Refusal, preview};
 
 use super::holders::Holders;
@@ -37,12 +35,6 @@ impl Projects {
         audit.set_name(permit.folder().as_str());
         if mode == Mode::DryRun {
             audit.detail("dry run");
-        }
-        if matches!(change, Change::Undelete { .. }) {
-            self.replica.require_level(SAFE_DEFAULTS_SINCE).await.map_err(|error| match error {
-                AppError::Conflict(message) => AppError::Rejected(ErrorCode::UpgradeRequired, message),
-                other => other,
-            })?;
         }
         if let Change::Owners(owners) = &mut change {
             Box::pin(self.find_owners(permit, owners)).await?;

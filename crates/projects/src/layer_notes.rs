@@ -4,9 +4,8 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{resolved, timeline};
 use hyperion_vault_core::auth::ClusterSetting;
 use hyperion_vault_core::project::{Environment, Project};
+use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::NoteLayers;
-use hyperion_vault_core::state::table::meta;
-use hyperion_vault_core::state::{Command, SAFE_DEFAULTS_SINCE};
 
 use super::Change;
 use super::plan::Planner;
@@ -22,9 +21,6 @@ impl Planner<'_, '_> {
     ) -> Result<(), AppError> {
         // A rename changes no variable, and its moves have their own entries.
         let Some(source) = before.filter(|_| !matches!(change, Change::Rename { .. })) else { return Ok(()) };
-        if meta::feature_level(&**self.view)? < SAFE_DEFAULTS_SINCE {
-            return Ok(());
-        }
         let stored = Vec::from_iter(self.plan.commands.iter().filter_map(stored_project).cloned());
         let all = self.projects.all(self.view)?;
         let inherits = |it: &Environment| it.layers().iter().any(|layer| layer.project == source.id);

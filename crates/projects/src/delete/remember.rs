@@ -13,8 +13,6 @@ use hyperion_vault_core::project::{
     Project,
 };
 use hyperion_vault_core::secret::Secret;
-use hyperion_vault_core::state::SAFE_DEFAULTS_SINCE;
-use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::table::secrets::{self, Scope};
 use hyperion_vault_core::time::Timestamp;
 
@@ -116,9 +114,6 @@ impl Planner<'_, '_> {
         secrets: &[Secret],
         roles: &[RoleName],
     ) -> Result<bool, AppError> {
-        if meta::feature_level(&**self.view)? < SAFE_DEFAULTS_SINCE {
-            return Ok(false);
-        }
         let id = project.id_of(&record);
         let (_, path) = parse_environment(project, record.name.as_str())?;
         let mut all = undeletable(self.view, project)?;

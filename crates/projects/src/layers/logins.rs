@@ -7,15 +7,13 @@ mod follow;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::steps::SecretStep;
-use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Denied, Principal, ProjectPermit};
 use hyperion_vault_core::project::{Layer, LoginPrefix, PROJECT_LOGINS_MAX, Project, SharedLogin};
 use hyperion_vault_core::secret::{Secret, SecretFormat};
 use hyperion_vault_core::shell::ShellCommand;
-use hyperion_vault_core::state::SAFE_DEFAULTS_SINCE;
-use hyperion_vault_core::state::table::{meta, restore, secrets};
+use hyperion_vault_core::state::table::{restore, secrets};
 
 use crate::Projects;
 use crate::plan::Planner;
@@ -170,11 +168,6 @@ impl Planner<'_, '_> {
     }
 
     fn login_to_share(&self, all: &[Project], path: &SecretName) -> Result<Secret, AppError> {
-        let level = meta::feature_level(&**self.view)?;
-        if level < SAFE_DEFAULTS_SINCE {
-            let message = "a login can be a layer once all nodes run this version".to_owned();
-            return Err(AppError::Rejected(ErrorCode::UpgradeRequired, message));
-        }
         let now = self.projects.replica.now(self.view)?;
         let Some(secret) = secrets::get(&**self.view, path)?.filter(|secret| secret.is_readable(now)) else {
             return Err(AppError::missing(format!("there is no login {path}; {HOW_TO_CREATE}")));

@@ -9,19 +9,17 @@ use hyperion_vault_app::state::batch::{marked_batch, too_large};
 use hyperion_vault_app::state::replica::ChangeError;
 use hyperion_vault_audit::{Action, AuditContext, Outcome};
 use hyperion_vault_cluster::InternalCall;
-use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::history::CustomMetadata;
 use hyperion_vault_core::limits::VALUE_BYTES_MAX;
 use hyperion_vault_core::policy::Operation;
 use hyperion_vault_core::state::command::SetHistory;
-use hyperion_vault_core::state::table::meta;
-use hyperion_vault_core::state::{Command, Refusal, SAFE_DEFAULTS_SINCE};
+use hyperion_vault_core::state::{Command, Refusal};
 use hyperion_vault_core::variable_change::{ChangeId, ChangeMark, MarkedMap};
 use hyperion_vault_core::vendor_expiry::{self, ExpiryChange};
 
 use super::ChangeKind;
 use super::draft::{Draft, DraftMap};
-use super::versions::{StoredMap, positions};
+use super::versions::positions;
 
 pub(super) enum Committed {
     /// Also for a dry run, and for a plan without effect.
@@ -49,7 +47,6 @@ impl Draft<'_> {
         if self.plan.maps.is_empty() {
             return Ok(Committed::Done);
         }
-        let is_batch = self.is_batch().await?;
         let maps = Vec::from_iter(self.plan.maps.iter().filter_map(|plan| self.maps.get(&plan.map)));
         // Dry runs that pad a map to its limit would measure the values that they remove.
         let measured = maps.iter().filter(|map| map.is_readable || !self.options.is_dry_run);
@@ -73,29 +70,14 @@ impl Draft<'_> {
         let mut id = [0; 8];
         projects.entropy.fill(&mut id);
         let id = ChangeId::from_bytes(id);
-        let commands = if is_batch { vec![marked_batch(steps, self.marks(&maps, id))?] } else { steps };
+        let command = marked_batch(steps, self.marks(&maps, id))?;
         let records = maps.iter().flat_map(|map| self.records(map, audit)).collect();
-        match self.propose(commands, records, audit).await {
+        match self.propose(command, records, audit).await {
             Err(error) if is_race(&error) => return Ok(Committed::Outdated),
             result => result?,
         }
-        self.complete_plan(is_batch.then_some(id))?;
+        self.complete_plan(id)?;
         Ok(Committed::Done)
-    }
-
-    /// Until all nodes can store a change, only one that an ordinary update can express is possible.
-    async fn is_batch(&self) -> Result<bool, AppError> {
-        let needs = match (self.plan.maps.len(), &self.options.reason) {
-            (1, None) => return Ok(meta::feature_level(&**self.view)? >= SAFE_DEFAULTS_SINCE),
-            (1, Some(_)) => "a reason cannot be stored yet",
-            _ => "several environments cannot be changed together yet",
-        };
-        match self.variables.projects.replica.require_level(SAFE_DEFAULTS_SINCE).await {
-            Err(AppError::Conflict(cause)) => {
-                Err(AppError::Rejected(ErrorCode::UpgradeRequired, format!("{needs}; {cause}")))
-            }
-            result => result.map(|()| true),
-        }
     }
 
     fn marks(&self, maps: &[&DraftMap], id: ChangeId) -> Vec<MarkedMap> {
@@ -142,7 +124,7 @@ impl Draft<'_> {
 
     async fn propose(
         &self,
-        commands: Vec<Command>,
+        command: Command,
         mut records: Vec<AuditContext>,
         audit: &mut AuditContext,
     ) -> Result<(), ChangeError> {
@@ -150,8 +132,6 @@ impl Draft<'_> {
         for record in &mut records {
             record.record_before_change().await?;
         }
-        let mut commands = commands.into_iter();
-        let Some(command) = commands.next() else { return Ok(()) };
         let _lock = replica.lock_grants().await;
         if let Err(error) = replica.change_if(command, |view| self.check_current(view), audit).await {
             let is_refused = matches!(error, ChangeError::Refused(_)) || is_race(&error);
@@ -159,11 +139,6 @@ impl Draft<'_> {
                 record.retract(if is_refused { Outcome::Conflict } else { Outcome::Unavailable }).await?;
             }
             return Err(error);
-        }
-        // The values are stored, so the change must not start over.
-        for dates in commands {
-            audit.continue_change();
-            replica.change(dates, audit).await.map_err(AppError::from)?;
         }
         Ok(())
     }
@@ -176,19 +151,14 @@ impl Draft<'_> {
         Err(OUTDATED)
     }
 
-    /// Adds what is known only after the commit. An ordinary update has no mark, and so the ID of its version.
-    fn complete_plan(&mut self, id: Option<ChangeId>) -> Result<(), AppError> {
+    /// Adds what is known only after the commit.
+    fn complete_plan(&mut self, id: ChangeId) -> Result<(), AppError> {
         let projects = self.variables.projects;
-        self.plan.id = id;
+        self.plan.id = Some(id);
         for plan in &mut self.plan.maps {
             let Some(map) = self.maps.get(&plan.map) else { continue };
             let secret = &map.stored.secret;
             plan.version = VersionTag::of(&secret.id, secret.current.next());
-            if id.is_none() {
-                let written = StoredMap::of(&projects.replica.view(), secret.clone(), self.now)?;
-                let version = written.history.version(secret.current.next());
-                self.plan.id = version.map(|version| ChangeId::of(&secret.id, version));
-            }
             let replaced = plan.variables.iter().filter(|variable| {
                 matches!(variable.kind, ChangeKind::Changed | ChangeKind::Removed)
                     && !map.followed.contains(&variable.name)
