@@ -10,7 +10,7 @@ use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::project::{Project, ProjectId};
 use hyperion_vault_core::state::sealed::AsStored;
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
-use hyperion_vault_core::state::{Command, Outcome, SAFE_DEFAULTS_SINCE};
+use hyperion_vault_core::state::{Command, Outcome};
 
 use crate::cluster_settings::{ClusterSettings, auth_name};
 use crate::error::AppError;
@@ -60,8 +60,7 @@ impl ClusterSettings {
             let reach = project.reach(environment, &all).map_err(AppError::internal)?;
             paths.extend(reach.layers.iter().map(|layer| layer.path.to_string()));
         }
-        let is_stored = !paths.is_empty() && self.replica.has_level(SAFE_DEFAULTS_SINCE)?;
-        Ok(is_stored.then(|| Vec::from_iter(paths)))
+        Ok((!paths.is_empty()).then(|| Vec::from_iter(paths)))
     }
 
     /// Refuses to remove a destination, or to give it the subscription `new`, if nobody would then be told of the

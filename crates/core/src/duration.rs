@@ -47,7 +47,7 @@ pub fn parse_typed(text: &str) -> Result<Seconds, InvalidDuration> {
 }
 
 /// Like [`parse`], for text that is stored as written, such as a policy. Weeks are refused, because the text must mean the
-/// same to Vault and to a node on release 0.8.0.
+/// same to Vault.
 ///
 /// # Errors
 /// [`InvalidDuration`].

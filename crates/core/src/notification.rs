@@ -11,7 +11,6 @@ use minicbor::{Decode, Encode};
 use crate::auth::{AuthName, GuardedBytes};
 use crate::name::Author;
 use crate::project::{EnvironmentId, ProjectId};
-use crate::state::{FIRST_FEATURE_LEVEL, SAFE_DEFAULTS_SINCE};
 use crate::time::{Seconds, Timestamp};
 
 /// The first feature level with destinations, and with authors in the change log.
@@ -48,14 +47,6 @@ impl Destination {
         self.url == other.url
             && self.signing_key == other.signing_key
             && self.subscription == other.subscription
-    }
-
-    /// The feature level that this record needs.
-    #[must_use]
-    pub fn level(&self) -> u32 {
-        let has_environments =
-            !self.subscription.environments().is_empty() || self.progress.variables.is_some();
-        if has_environments { SAFE_DEFAULTS_SINCE } else { FIRST_FEATURE_LEVEL }
     }
 }
 

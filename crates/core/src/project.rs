@@ -23,7 +23,6 @@ use crate::name::{NameError, RoleName, SecretName};
 use crate::project_credential::ProjectCredential;
 use crate::project_preview::Preview;
 use crate::project_rename::Rename;
-use crate::state::{FIRST_FEATURE_LEVEL, SAFE_DEFAULTS_SINCE};
 
 pub const PROJECTS_MAX: usize = 1_000;
 pub const PROJECT_ENVIRONMENTS_MAX: usize = 64;
@@ -258,12 +257,6 @@ impl Project {
     #[must_use]
     pub fn has_request_rules(&self) -> bool {
         self.environments.iter().any(|it| it.requests.is_some())
-    }
-
-    /// The feature level that this record needs.
-    #[must_use]
-    pub fn level(&self) -> u32 {
-        if self.deleted.is_some() || self.has_logins() { SAFE_DEFAULTS_SINCE } else { FIRST_FEATURE_LEVEL }
     }
 
     /// Whether `name` is below the project's folder.

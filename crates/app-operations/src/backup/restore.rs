@@ -21,7 +21,7 @@ use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::table::restore::{self, RestoreId};
 use hyperion_vault_core::state::table::timeline::STEP_MS_MAX;
 use hyperion_vault_core::state::table::{engine_state, meta, secrets};
-use hyperion_vault_core::state::{Command, EncodeError, Outcome, Refusal, SAFE_DEFAULTS_SINCE};
+use hyperion_vault_core::state::{Command, EncodeError, Outcome, Refusal};
 use hyperion_vault_core::time::Timestamp;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
@@ -140,9 +140,6 @@ impl Backups {
     ) -> Result<(CheckedBackup, Vec<RequiredKmsKey>), AppError> {
         let replica = &self.dependencies.replica;
         check_own_admin_role(&*replica.view(), caller)?;
-        if request.prefix.is_some() {
-            replica.require_level(SAFE_DEFAULTS_SINCE).await?;
-        }
         self.refuse_second_restore().await?;
         let now = replica.now(&replica.view())?;
         progress::report("verifying the backup", 0, None);

@@ -6,7 +6,6 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{ClusterSetting, SettingKind};
 use hyperion_vault_core::notification::{ChosenEnvironment, Destination, Format, ProjectSelection};
 use hyperion_vault_core::policy::ProjectPermit;
-use hyperion_vault_core::state::SAFE_DEFAULTS_SINCE;
 use hyperion_vault_projects::{Projects, find_environment};
 
 use super::{Notifications, changes, input};
@@ -78,7 +77,6 @@ impl Notifications {
         let Choice { destination, environment, is_chosen } = *choice;
         let name = input::name(destination, audit)?;
         if let Some(environment) = environment {
-            self.replica.require_level(SAFE_DEFAULTS_SINCE).await?;
             find_environment(&projects.record(&self.replica.view(), permit)?, environment)?;
         }
         audit.set_supplied([(format!("{}/{}", full_folder(permit), environment.unwrap_or_default()), None)]);

@@ -16,8 +16,7 @@ use hyperion_vault_core::state::table::one_time::{self, OneTimeResponse, SharedS
 use hyperion_vault_core::state::table::share_makers::Maker;
 use hyperion_vault_core::state::table::{cluster_settings, service_tokens};
 use hyperion_vault_core::state::{
-    Bearer, Command, Outcome, Refusal, SAFE_DEFAULTS_SINCE, ancestors, find_bearer, login_mount, login_role,
-    owners,
+    Bearer, Command, Outcome, Refusal, ancestors, find_bearer, login_mount, login_role, owners,
 };
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
@@ -133,7 +132,6 @@ impl OneTimeStore {
         audit: Option<&mut AuditContext>,
     ) -> Result<IssuedOneTime, ChangeError> {
         let code = OneTimeCode::init_with(|bytes| self.entropy.fill(bytes));
-        let secret = if self.replica.has_level(SAFE_DEFAULTS_SINCE)? { secret } else { None };
         let response = OneTimeResponse { secret, ..self.seal(&code, &new)? };
         let info = OneTimeInfo { path: new.path.to_owned(), ..OneTimeInfo::of(&response) };
         let put = PutOneTime { response, replaces };
@@ -251,7 +249,7 @@ impl OneTimeStore {
 
     /// Only a share has makers. As in Vault, a wrapped response outlives its creator, and so does an invitation's link.
     fn makers(&self, creator: &Creator<'_>) -> Result<Option<Vec<Maker>>, AppError> {
-        if self.kind != Kind::Share || !self.replica.has_level(SAFE_DEFAULTS_SINCE)? {
+        if self.kind != Kind::Share {
             return Ok(None);
         }
         let view = self.replica.view();

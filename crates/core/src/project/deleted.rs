@@ -116,7 +116,6 @@ impl Project {
 mod tests {
     use super::*;
     use crate::project::tests::project;
-    use crate::state::SAFE_DEFAULTS_SINCE;
 
     fn deleted(members: Vec<FormerMember>) -> DeletedEnvironment {
         let record = project().environments.remove(0);
@@ -147,7 +146,6 @@ mod tests {
         );
         let encoded = hex::encode(minicbor::to_vec(&project).unwrap());
         assert!(encoded.ends_with(&expected), "{encoded}");
-        assert_eq!(project.level(), SAFE_DEFAULTS_SINCE);
     }
 
     #[test]

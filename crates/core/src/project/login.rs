@@ -115,13 +115,6 @@ impl Project {
         let is_login = move |layer: &Layer| layer.prefix.is_some() && layer.path == *path;
         self.environments.iter().filter(move |environment| environment.layers().iter().any(is_login))
     }
-
-    /// Whether a login is shared with the project, or is listed as a layer.
-    #[must_use]
-    pub fn has_logins(&self) -> bool {
-        let mut layers = self.environments.iter().flat_map(Environment::layers);
-        self.logins.is_some() || layers.any(|layer| layer.prefix.is_some())
-    }
 }
 
 #[cfg(test)]
@@ -129,7 +122,6 @@ impl Project {
 mod tests {
     use super::*;
     use crate::project::tests::project;
-    use crate::state::SAFE_DEFAULTS_SINCE;
 
     fn with_login() -> Project {
         let path = SecretName::parse("e").unwrap();
@@ -157,7 +149,6 @@ mod tests {
 
         project.set_logins(Vec::new());
         assert_eq!(in_force(&project), 0);
-        assert_eq!(project.level(), SAFE_DEFAULTS_SINCE);
     }
 
     #[test]

@@ -7,12 +7,9 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::access_event::AccessEventKind;
 use hyperion_vault_core::access_request::{AccessRequest, RequestId, RequestState, Step};
 use hyperion_vault_core::duration::format_secs;
-use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::identity::Identity;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::project::{AccessLevel, Environment, Project};
-use hyperion_vault_core::state::SAFE_DEFAULTS_SINCE;
-use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_projects::{NOT_REQUESTABLE, project_argument};
 
@@ -112,10 +109,6 @@ impl RequestContext<'_> {
             self.grant_at_once(&mut entity, &mut request)?
         } else if self.lacks_approvers(environment.request_rule())? {
             return Err(AppError::Conflict(GROUP_DELETED.to_owned()));
-        } else if request.cancellation(&self.projects, self.rewinds).is_some() {
-            let message = "an environment with layers takes requests once all nodes run this version; until then, an \
-                           owner can give the access directly";
-            return Err(AppError::Rejected(ErrorCode::UpgradeRequired, message.to_owned()));
         } else {
             Some(AccessEventKind::Requested)
         };
@@ -165,7 +158,6 @@ impl RequestContext<'_> {
         if reason.is_empty() {
             return Err(AppError::Invalid("give a reason, so that the approvers can decide".to_owned()));
         }
-        let can_store_layers = meta::feature_level(&**self.view)? >= SAFE_DEFAULTS_SINCE;
         let layers = project.layer_ids(environment, &self.projects);
         let mut id = [0; 8];
         self.owners.entropy.fill(&mut id);
@@ -182,7 +174,7 @@ impl RequestContext<'_> {
             approvals: Vec::new(),
             closed: None,
             granted: None,
-            layers: (can_store_layers && !layers.is_empty()).then_some(layers),
+            layers: (!layers.is_empty()).then_some(layers),
         })
     }
 

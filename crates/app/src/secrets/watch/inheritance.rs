@@ -9,8 +9,6 @@ use std::sync::Arc;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::Watcher;
 use hyperion_vault_core::project::{Environment, Project};
-use hyperion_vault_core::state::SAFE_DEFAULTS_SINCE;
-use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::watch::{Change, ChangeKind};
 
 use crate::error::AppError;
@@ -41,10 +39,6 @@ impl Inheritance {
         view: &View,
         grants: &GrantVerifier,
     ) -> Result<Arc<Self>, AppError> {
-        // A node of an earlier release would refuse the cursors of these events.
-        if meta::feature_level(&**view)? < SAFE_DEFAULTS_SINCE {
-            return Ok(Arc::clone(self));
-        }
         let projects = grants.projects(view)?;
         if Arc::ptr_eq(&projects, &self.projects) {
             return Ok(Arc::clone(self));

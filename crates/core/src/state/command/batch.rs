@@ -7,9 +7,7 @@ use super::{Command, ReserveUse, conditional};
 use crate::auth::SettingKind;
 use crate::state::apply::dispatch;
 use crate::state::table::histories;
-use crate::state::{
-    Effect, FIRST_FEATURE_LEVEL, Outcome, Overlay, Refusal, Rows, RowsMut, SAFE_DEFAULTS_SINCE, StateFault,
-};
+use crate::state::{Effect, FIRST_FEATURE_LEVEL, Outcome, Overlay, Refusal, Rows, RowsMut, StateFault};
 use crate::time::Timestamp;
 use crate::variable_change::MarkedMap;
 
@@ -118,10 +116,7 @@ impl Batch {
     }
 
     pub(super) fn level(&self) -> u32 {
-        let updates = |step: &Command| matches!(step, Command::UpdateSecret(_) | Command::SetHistory(_));
-        let is_new = self.undeletes() || self.marks.is_some() || self.steps.iter().any(updates);
-        let own = if is_new { SAFE_DEFAULTS_SINCE } else { FIRST_FEATURE_LEVEL };
-        self.steps.iter().map(Command::level).fold(own, u32::max)
+        self.steps.iter().map(Command::level).fold(FIRST_FEATURE_LEVEL, u32::max)
     }
 
     pub(super) fn reserve_use(&self, rows: &dyn Rows) -> Result<ReserveUse, StateFault> {
@@ -159,13 +154,6 @@ mod tests {
         assert!(rows.is_empty());
         Batch::new(vec![create("a"), create("b")]).unwrap().apply(Timestamp::EPOCH, &mut rows).unwrap();
         assert_eq!(roles::all(&rows).unwrap().len(), 2);
-    }
-
-    #[test]
-    fn marks_need_their_level() {
-        let batch = Batch::new(vec![create("a")]).unwrap();
-        assert_eq!(batch.level(), FIRST_FEATURE_LEVEL);
-        assert_eq!(batch.with_marks(Vec::new()).level(), SAFE_DEFAULTS_SINCE);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use crate::identity::{
     Alias, CONFIRMED_GROUPS_SINCE, Identity, MANY_ROLES_SINCE, PEOPLE_SINCE, StoredIdentity, TEMPORARY_SINCE,
 };
 use crate::limits::TOKEN_ROLES_MAX;
-use crate::policy::{Action, Rule};
+use crate::policy::Rule;
 use crate::service_token::{CHOSEN_IDS_SINCE, TokenGrant};
 use crate::state::command::{
     AddSecretId, Bootstrap, ChangeIdentities, CreateRole, DeletePolicy, DeleteRole, EndFallback,
@@ -24,7 +24,7 @@ use crate::state::table::facts::FACTS_SINCE;
 levels! {
     CreateRole { name, description, is_admin, mac, rules => rules.level() }
     SetRules { name, mac, created_at, rules => rules.level() }
-    Rule { path, action => since(SAFE_DEFAULTS_SINCE, *action == Action::Patch) }
+    Rule { path, action }
     DeleteRole { name }
     PutPolicy { name, text, mac, sealed, allows_slashes }
     DeletePolicy { name }

@@ -1,15 +1,14 @@
 //! The feature levels of the commands that restore a backup, and of its records.
 
-use super::{Level, levels, since};
+use super::{FIRST_FEATURE_LEVEL, Level, levels};
 use crate::state::AccessRecord;
 use crate::state::command::{AbandonRestore, BeginRestore, StageRecords, SweepRestore, SwitchRestore};
 use crate::state::content::ContentRecord;
-use crate::state::feature_level::{FIRST_FEATURE_LEVEL, SAFE_DEFAULTS_SINCE};
 
 levels! {
     BeginRestore { id, prefix, revive_tokens, is_exact }
     StageRecords { id, chunk, records => records.level() }
-    SwitchRestore { id, chunks, caller, merges_with => since(SAFE_DEFAULTS_SINCE, merges_with.is_some()) }
+    SwitchRestore { id, chunks, caller, merges_with }
     AbandonRestore { id }
     SweepRestore {}
 }
@@ -20,12 +19,10 @@ impl Level for ContentRecord {
             ContentRecord::Role(role) => role.rules.level(),
             ContentRecord::Version(stored) => stored.version.sealed.level(),
             ContentRecord::Access(record) => record.level(),
-            ContentRecord::History(history) => {
-                since(SAFE_DEFAULTS_SINCE, history.versions.iter().any(|version| version.change.is_some()))
-            }
             ContentRecord::Token(_)
             | ContentRecord::Bootstrap(_)
             | ContentRecord::Secret(_)
+            | ContentRecord::History(_)
             | ContentRecord::EngineRow(_)
             | ContentRecord::Fact(_) => FIRST_FEATURE_LEVEL,
         }

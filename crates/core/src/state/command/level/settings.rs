@@ -6,7 +6,6 @@ use crate::auth::{
     KubernetesConfig, KubernetesRole, KvMount, MethodRole, SecretsMount, TokenRole, TokenSettings, User,
     UserMapping,
 };
-use crate::state::SAFE_DEFAULTS_SINCE;
 use crate::state::command::{
     DeleteAuthMount, DeleteClusterSetting, MoveAuthMount, NoteLayers, PutClusterSetting,
 };
@@ -17,7 +16,7 @@ levels! {
     StoredSetting { name, created_at, updated_at, mac, mount, setting => setting.level() }
     DeleteClusterSetting { mount, name, kind }
     DeleteAuthMount { mount }
-    NoteLayers(SAFE_DEFAULTS_SINCE) { environment, before }
+    NoteLayers { environment, before }
     MoveAuthMount { from, to, attempt, part, is_last, settings => settings.level() }
 
     AuthMount { accessor, description, default_ttl, max_ttl, method, former_paths, inert }
@@ -82,9 +81,9 @@ impl Level for ClusterSetting {
             ClusterSetting::Crl(setting) => setting.level(),
             ClusterSetting::MethodRole(setting) => setting.level(),
             ClusterSetting::UserMapping(setting) => setting.level(),
-            ClusterSetting::Project(setting) => setting.level(),
-            ClusterSetting::Destination(setting) => setting.level(),
-            ClusterSetting::Quotas(_)
+            ClusterSetting::Project(_)
+            | ClusterSetting::Destination(_)
+            | ClusterSetting::Quotas(_)
             | ClusterSetting::PasswordPolicy(_)
             | ClusterSetting::AccessEvent(_)
             | ClusterSetting::AuditDevice(_)
