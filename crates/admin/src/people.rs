@@ -1,10 +1,10 @@
 //! Asks the server whom a name means. The client only applies `--path`.
 
-use hyperion_vault_api::client::{OUTDATED_SERVER, PathVerb};
+use hyperion_vault_api::client::PathVerb;
 use hyperion_vault_core::identity::ENTITY_PREFIX;
 use serde::Deserialize;
 
-use crate::error::{invalid, not_found, unless_denied};
+use crate::error::{not_found, unless_denied};
 use crate::listing::text;
 use crate::members::{LOOKUP, alias_name};
 use crate::request::data;
@@ -100,8 +100,6 @@ impl Admin {
         let advice = response.iter().flat_map(crate::Response::warnings).next().map(ToString::to_string);
         match (data::<Found>(response, PathVerb::Write, LOOKUP)?, advice) {
             (None, Some(advice)) => Err(AdminError::NoSuchPerson { name: who.to_owned(), advice }),
-            // Such a server answers with any namesake, which may be a machine.
-            (Some(Found { full_name: None, .. }), _) => Err(invalid(OUTDATED_SERVER)),
             (found, _) => Ok(found),
         }
     }

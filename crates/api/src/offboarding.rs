@@ -65,8 +65,7 @@ impl OffboardingResult {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExposureReport {
-    /// The worst result of any verdict, and at best `unknown` if there are `gaps`. Release 0.8.0 sends none.
-    #[serde(default)]
+    /// The worst result of any verdict, and at best `unknown` if there are `gaps`.
     pub result: OffboardingResult,
     pub items: Vec<ExposedItem>,
     /// Identifies the items to revoke or rotate. Send it as `confirm` to do that. `null` if there are none.

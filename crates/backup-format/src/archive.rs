@@ -219,9 +219,6 @@ fn header(name: &str, size: usize) -> io::Result<Header> {
     header.set_gid(0);
     header.set_size(size as u64);
     header.set_cksum();
-    // Release 0.8.0 accepts only the traditional form: six digits, a zero byte and a space.
-    let checksum = &mut header.as_old_mut().cksum;
-    *checksum = [checksum[1], checksum[2], checksum[3], checksum[4], checksum[5], checksum[6], 0, b' '];
     Ok(header)
 }
 

@@ -30,7 +30,7 @@ pub(crate) async fn warn_of_relocation(client: &Client, pairs: &[(String, String
 async fn warn(client: &Client, request: &ProtectionRequest) {
     let warnings = match client.plan_protection(request).await {
         Ok(plan) => plan.warnings,
-        // Only those who may review access learn who reads, and 0.8.0 lacks the route.
+        // Only those who may review access learn who reads, and Vault and OpenBao lack the route.
         Err(error) if matches!(error.status(), Some(401..=405)) => Vec::new(),
         Err(error) => vec![format!("the effect on reads without a token is unknown: {error}")],
     };

@@ -107,7 +107,7 @@ fn is_known(found: &Fields, name: &str) -> bool {
     found.contains_key(name) || OMITTED_WHILE_UNSET.contains(&name)
 }
 
-/// Whether a JWT role's claims make this vault refuse merge requests, which 0.7.0 does without showing it.
+/// Whether a JWT role's claims make this vault refuse merge requests by default.
 pub(crate) fn implies_refusal(role: &Fields) -> bool {
     let claims = role.get("bound_claims").and_then(Value::as_object).into_iter().flatten();
     let bound_claims = claims.map(|(claim, _)| (claim.clone(), Vec::new())).collect();

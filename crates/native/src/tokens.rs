@@ -137,7 +137,7 @@ pub(crate) async fn revoke(tokens: &Tokens, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     let name = parse_name(&call.parameter.clone(), call)?;
     match tokens.revoke(permit.clone(), name.clone(), &mut call.audit).await {
-        // An earlier CLI sends the token itself as the name. It has leaked, so it must not stay valid.
+        // A token that was sent as the name has leaked, so it must not stay valid.
         Err(AppError::NotFound(_)) if is_value(tokens, &permit, &name, call) => {
             tokens.revoke_value(permit, name.as_str(), &mut call.audit).await?;
         }

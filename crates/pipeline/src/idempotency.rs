@@ -1,7 +1,7 @@
 //! The `Idempotency-Key` request header.
 
 use axum::http::header::IF_MATCH;
-use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use axum::http::{HeaderName, HeaderValue};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::state::table::receipts::IdempotencyKey;
 
@@ -10,13 +10,7 @@ use crate::error::RequestError;
 use crate::query::single;
 
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
-const X_VAULT_IDEMPOTENCY: HeaderName = HeaderName::from_static("x-vault-idempotency");
 const KEY_BYTES_MAX: usize = 255;
-
-/// The CLI of 0.8.0 sends no keys, and so cannot retry a write, until it has seen this header.
-pub(crate) fn advertise(headers: &mut HeaderMap) {
-    headers.insert(X_VAULT_IDEMPOTENCY, HeaderValue::from_static("true"));
-}
 
 impl Call {
     /// Whether the request has an `Idempotency-Key` header.

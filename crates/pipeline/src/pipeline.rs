@@ -35,7 +35,7 @@ use crate::frontend::Frontend;
 use crate::memory::reserved_until_sent;
 use crate::quota::Quota;
 use crate::route::{MatchedRoute, Route};
-use crate::{idempotency, trace};
+use crate::trace;
 
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 const X_FORWARDED_FOR: &str = "x-forwarded-for";
@@ -274,9 +274,6 @@ impl Pipeline {
         headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
         // Read after the handler has finished, so that the index covers everything in the response.
         headers.insert(X_VAULT_INDEX, HeaderValue::from(self.replica.applied_index()));
-        if self.replica.has_floor() == Ok(true) {
-            idempotency::advertise(headers);
-        }
         if let Ok(value) = HeaderValue::from_str(request_id) {
             headers.insert(X_REQUEST_ID, value);
         }

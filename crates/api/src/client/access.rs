@@ -7,7 +7,6 @@ use serde_json::json;
 use super::retry::TimeoutClass;
 use super::{ApiRequest, Client, ClientError, Path, read_json, read_list, write};
 use crate::access::{AccessReport, ChangePasswordRequest, SetupReport, SetupRequest, ShareInfo, SubjectList};
-use crate::error::ErrorCode;
 use crate::history::ShareAnswer;
 use crate::offboarding::{CleanUpReport, CleanUpRequest, Offboarding};
 use crate::text::SecretText;
@@ -93,22 +92,15 @@ impl Client {
         expires_in_secs: Option<u64>,
         source: Option<&str>,
     ) -> Result<ShareAnswer, ClientError> {
-        let path = Path::new("/v1/shares");
-        let send = |path| {
-            self.execute(ApiRequest::once(Method::POST, path).with(write::share(value, expires_in_secs)))
-        };
+        let mut path = Path::new("/v1/shares");
         if let Some(source) = source
             && let at = self.locate(source).await?
             && at.engine().is_none()
         {
-            let source = FullPath::of(at.client().mount(), at.name());
-            match send(path.clone().with(&[("source", source.as_str())])).await {
-                // 0.8.0 does not record the source.
-                Err(error) if error.has_code(ErrorCode::UnknownParameter) => {}
-                result => return read_json(result?).await,
-            }
+            path = path.with(&[("source", FullPath::of(at.client().mount(), at.name()).as_str())]);
         }
-        read_json(send(path).await?).await
+        let request = ApiRequest::once(Method::POST, path).with(write::share(value, expires_in_secs));
+        read_json(self.execute(request).await?).await
     }
 
     /// `DELETE /v1/shares/{id}`.

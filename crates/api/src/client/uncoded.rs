@@ -41,8 +41,6 @@ pub(super) fn infer_code(status: u16, message: &str) -> Option<ErrorCode> {
         401 => Some(ErrorCode::InvalidToken),
         403 if message.ends_with("invalid token") => Some(ErrorCode::InvalidToken),
         403 => Some(ErrorCode::Denied),
-        // A vault that is too old to send codes, so that the CLI can say so.
-        404 if message == "no such path" => Some(ErrorCode::UnsupportedPath),
         404 => by_phrase().or(Some(ErrorCode::NotFound)),
         // The whole message must match, because a database's error can contain the same words.
         400 | 500 if message.starts_with("role \"") && message.ends_with("\" does not exist") => {

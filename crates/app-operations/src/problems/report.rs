@@ -136,7 +136,7 @@ mod tests {
         assert_eq!(report.encode().unwrap(), MESSAGE.as_bytes());
     }
 
-    /// A node of 0.7.0 shows the text as it arrives.
+    /// A node that does not know the code shows the text as it arrives.
     #[test]
     fn sends_the_text_for_the_present_mount() {
         let message = concat!(

@@ -14,7 +14,7 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Subcommand
 use hyperion_vault_api::access::{SetupReport, SetupRequest};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::server_ca::{FINGERPRINT_OPTION, FINGERPRINT_VARIABLE};
-use hyperion_vault_core::setup::{MAX_TTL, Provider, Question, Style};
+use hyperion_vault_core::setup::{Provider, Question, Style};
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_trust::{names_private_ca, parse_certificates};
 use zeroize::Zeroizing;
@@ -217,7 +217,6 @@ fn answer(question: &Question, flags: &Flags, remote: &Remote) -> anyhow::Result
     let default = if question.key == "vault_url" { Some(own_address.as_str()) } else { question.default };
     let text = |text: &str| SecretText::new(Zeroizing::new(text.to_owned()));
     let read_file = |path: &str| match question.style {
-        _ if question.key == MAX_TTL.key => Ok(text(&crate::duration::without_weeks(path))),
         Style::Word | Style::Line => Ok(text(path)),
         Style::Switch => match path.to_ascii_lowercase().as_str() {
             "y" | "yes" | "true" => Ok(text("true")),

@@ -58,9 +58,7 @@ pub(super) fn add_login(
         None => levels.single()?,
     };
     let client = remote.client()?;
-    let mut answers = BTreeMap::from_iter(
-        preview_ttl.as_ref().map(|ttl| (PREVIEW_TTL.key.to_owned(), crate::duration::without_weeks(ttl))),
-    );
+    let mut answers = BTreeMap::from_iter(preview_ttl.clone().map(|ttl| (PREVIEW_TTL.key.to_owned(), ttl)));
     for question in flags.provider.questions() {
         if previews.is_some() && [BRANCH.key, TAG.key, PULL_REQUESTS.key].contains(&question.key) {
             continue;

@@ -72,7 +72,7 @@ async fn refuses_where_the_users_variables_are_unknown() {
         );
     }
 
-    // Release 0.8.0 names its environment, but not its variables.
+    // A task runner may pass on the environment's name, but not the list of its variables.
     let earlier = [("VAULT_ENVIRONMENT", "dev@/secret/shop"), ("SKIP_LOGIN", "dev-true")];
     assert_eq!(variables(nested(&vault, "run", &earlier))["DB"], "dev-db");
     for (line, own) in [

@@ -1,10 +1,8 @@
-//! A server before 0.8.0 is refused with the advice to upgrade it, and nothing changes.
+//! A server that lacks a route is refused with the advice to upgrade it, and nothing changes.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::thread;
-
-use serde_json::{Value, json};
 
 use super::{Cli, start};
 use crate::vault::Vault;
@@ -23,7 +21,7 @@ fn start_proxy(vault: &Vault) -> String {
     older
 }
 
-/// Answers a short name with a machine of that name, as 0.7.0 may, and passes any other request on.
+/// Passes one request on.
 fn serve(mut client: TcpStream, vault: &str) {
     let mut reader = BufReader::new(&client);
     let head =
@@ -31,16 +29,11 @@ fn serve(mut client: TcpStream, vault: &str) {
     let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
     let mut body = vec![0; length.unwrap_or(0)];
     reader.read_exact(&mut body).unwrap();
-    let fields: Value = serde_json::from_slice(&body).unwrap_or_default();
-    let Some(who) = fields["person"].as_str() else {
-        let mut server = TcpStream::connect(vault).unwrap();
-        let head = NEWER_ROUTES.iter().fold(head.join("\r\n"), |head, route| head.replace(route, "/unknown"));
-        write!(server, "{head}\r\nconnection: close\r\n\r\n").unwrap();
-        server.write_all(&body).unwrap();
-        io::copy(&mut server, &mut client).unwrap();
-        return;
-    };
-    write!(client, "HTTP/1.0 200 OK\r\n\r\n{}", json!({"data": {"path": "jwt", "name": who}})).unwrap();
+    let mut server = TcpStream::connect(vault).unwrap();
+    let head = NEWER_ROUTES.iter().fold(head.join("\r\n"), |head, route| head.replace(route, "/unknown"));
+    write!(server, "{head}\r\nconnection: close\r\n\r\n").unwrap();
+    server.write_all(&body).unwrap();
+    io::copy(&mut server, &mut client).unwrap();
 }
 
 #[test]
@@ -48,10 +41,8 @@ fn commands_ask_for_an_upgrade_and_change_nothing() {
     let vault = start();
     let admin = Cli::admin(&vault);
     admin.ok("project create shop -e prod");
-    admin.ok("group create admins --role admin");
     admin.save(".env", "KEY=value\n");
-    let state =
-        || ["secret list", "role list", "auth list", "group show admins"].map(|line| admin.json(line));
+    let state = || ["secret list", "role list", "auth list"].map(|line| admin.json(line));
     let before = state();
     let older = start_proxy(&vault);
     for line in [
@@ -60,7 +51,6 @@ fn commands_ask_for_an_upgrade_and_change_nothing() {
         "env create dev --in shop",
         "user invite bob --role admin",
         "user invite bob --in shop --write prod",
-        "group edit admins --add-member sam",
         "project requests shop -e prod --on",
         "access request shop --read prod --reason INC-7 --wait",
         "access approve 0123456789abcdef",
