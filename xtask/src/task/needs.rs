@@ -267,11 +267,6 @@ pub(crate) const ARM: &[Need] = &[
     debian("gcc-aarch64-linux-gnu", "aarch64-linux-gnu-gcc", "the build for Arm"),
     debian("libc6-dev-arm64-cross", "/usr/aarch64-linux-gnu/include/stdio.h", "the build for Arm"),
 ];
-pub(crate) const UPGRADE: &[Need] = &[
-    PROGRAMS,
-    debian("curl", "curl", "the test of the upgrade checklist"),
-    debian("jq", "jq", "the test of the upgrade checklist"),
-];
 pub(crate) const SWITCH: &[Need] = &[
     VAULT_CLIENTS,
     PROGRAMS,

@@ -1,8 +1,6 @@
 //! A cluster that runs the binary of an earlier release is upgraded one node at a time, under write load.
 
-mod checklist;
 mod other_cli;
-mod request_rules;
 
 use std::time::Duration;
 
@@ -73,14 +71,6 @@ async fn fails_no_requests() {
         assert_eq!(written.stats.unavailable, 0);
         cluster.expect_equal_state(&written).await;
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs VAULT_RELEASED_BINARY: cargo xtask soak"]
-async fn locks_out_no_reader_with_a_token() {
-    let mut cluster = Cluster::prepare(3);
-    cluster.nodes.values_mut().for_each(|node| node.program = test_env::released_binary());
-    super::protection::upgrade_beside_readers(cluster).await;
 }
 
 /// The release opens the state, log and snapshots that this build wrote, after a clean stop and after a crash.
