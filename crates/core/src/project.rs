@@ -4,6 +4,7 @@
 
 mod deleted;
 mod environment_id;
+mod layer_history;
 mod login;
 mod reach;
 
@@ -14,6 +15,7 @@ use minicbor::{Decode, Encode};
 
 pub use self::deleted::{DeletedEnvironment, FormerMember, FormerRole, LayerOrder, SecretMark};
 pub use self::environment_id::EnvironmentId;
+pub use self::layer_history::{ChangedLayers, LayerHistory, RecordedLayer, RecordedLayerChange};
 pub use self::login::{InvalidLoginPrefix, LoginPrefix, PROJECT_LOGINS_MAX, SharedLogin};
 pub use self::reach::{InvalidRulePath, Place, Reach, rule_path};
 use crate::access_request::RequestRule;
@@ -65,6 +67,9 @@ pub struct Project {
     /// See [`Project::logins`]. Never empty.
     #[n(10)]
     pub logins: Option<Vec<SharedLogin>>,
+    /// See [`Project::layer_changes`].
+    #[n(11)]
+    pub layer_history: Option<LayerHistory>,
 }
 
 /// Tokens refer to roles by name, so the roles keep their names when an environment or project is renamed.
@@ -222,11 +227,16 @@ impl Project {
     /// Returns the IDs of the layers that are [in force](Project::reach), including logins.
     #[must_use]
     pub fn layer_ids(&self, environment: &Environment, others: &[Project]) -> Vec<EnvironmentId> {
-        let id = |layer: &Layer| match self.login_of(layer) {
+        environment.layers().iter().filter_map(|layer| self.layer_id(layer, others)).collect()
+    }
+
+    /// Returns `None` for a layer that is not [in force](Project::reach).
+    #[must_use]
+    pub fn layer_id(&self, layer: &Layer, others: &[Project]) -> Option<EnvironmentId> {
+        match self.login_of(layer) {
             Some(login) => Some(login.layer_id()),
             None => self.source_of(layer, others).map(|(source, found)| source.id_of(found)),
-        };
-        environment.layers().iter().filter_map(id).collect()
+        }
     }
 
     fn source_of<'a>(
@@ -358,6 +368,7 @@ mod tests {
             mask: None,
             deleted: None,
             logins: None,
+            layer_history: None,
         }
     }
 

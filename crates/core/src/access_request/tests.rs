@@ -27,6 +27,7 @@ fn projects() -> [Project; 1] {
         mask: None,
         deleted: None,
         logins: None,
+        layer_history: None,
     }]
 }
 

@@ -88,6 +88,7 @@ mod tests {
             mask: None,
             deleted: None,
             logins: None,
+            layer_history: None,
         };
         let row = StoredSetting {
             mount: Project::namespace(),

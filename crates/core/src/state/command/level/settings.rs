@@ -1,11 +1,12 @@
 //! The feature levels of the settings of auth methods and mounts.
 
-use super::{FIRST_FEATURE_LEVEL, Level, levels};
+use super::{FIRST_FEATURE_LEVEL, Level, levels, since};
 use crate::auth::{
     AppRole, AuthMount, CertificateConfig, CertificateRole, ClusterSetting, Crl, Group, JwtConfig, JwtRole,
     KubernetesConfig, KubernetesRole, KvMount, MethodRole, SecretsMount, TokenRole, TokenSettings, User,
     UserMapping,
 };
+use crate::state::WHOLE_ENVIRONMENTS_SINCE;
 use crate::state::command::{
     DeleteAuthMount, DeleteClusterSetting, MoveAuthMount, NoteLayers, PutClusterSetting,
 };
@@ -81,8 +82,10 @@ impl Level for ClusterSetting {
             ClusterSetting::Crl(setting) => setting.level(),
             ClusterSetting::MethodRole(setting) => setting.level(),
             ClusterSetting::UserMapping(setting) => setting.level(),
-            ClusterSetting::Project(_)
-            | ClusterSetting::Destination(_)
+            ClusterSetting::Project(project) => {
+                since(WHOLE_ENVIRONMENTS_SINCE, project.layer_history.is_some())
+            }
+            ClusterSetting::Destination(_)
             | ClusterSetting::Quotas(_)
             | ClusterSetting::PasswordPolicy(_)
             | ClusterSetting::AccessEvent(_)
