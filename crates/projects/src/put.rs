@@ -136,6 +136,7 @@ impl<'c> Planner<'_, 'c> {
             mask: None,
             deleted: None,
             logins: None,
+            layer_history: None,
         })
     }
 

@@ -34,8 +34,9 @@ use self::commit::Committed;
 use self::draft::Draft;
 pub use self::history::HISTORY_PAGE_MAX;
 pub use self::model::{
-    ChangeFailure, ChangeKind, Edit, EditKind, HistoryPage, HistoryQuery, ListedChange, ListedMap, MapPlan,
-    Objection, ObjectionKind, Options, Plan, ProjectFile, Scope, VariableChange,
+    ChangeFailure, ChangeKind, Edit, EditKind, HistoryPage, HistoryQuery, LayerEdit, LayerEditKind,
+    ListedChange, ListedMap, MapPlan, Objection, ObjectionKind, Options, Plan, ProjectFile, Reached, Scope,
+    VariableChange,
 };
 use self::undo::FoundChange;
 use crate::Projects;

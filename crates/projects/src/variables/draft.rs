@@ -211,7 +211,13 @@ impl DraftMap {
             self.written.iter().map(unseen).collect()
         };
         let followed = self.followed.iter().filter(|key| self.after.get(key).is_some()).cloned().collect();
-        let plan = MapPlan { map: self.at.name.clone(), version: self.tag(), variables, followed };
+        let plan = MapPlan {
+            map: self.at.name.clone(),
+            version: self.tag(),
+            variables,
+            followed,
+            layers: Vec::new(),
+        };
         (!plan.variables.is_empty()).then_some(plan)
     }
 }

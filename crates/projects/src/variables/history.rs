@@ -138,6 +138,7 @@ fn describe_part(
         is_layer: map.is_layer,
         compared_with: None,
         variables: Vec::new(),
+        layers: Vec::new(),
     };
     let Some(earlier) = compared_with(&map.stored, version) else { return listed };
     let Some(before) = versions.get(&map.stored, earlier) else { return listed };

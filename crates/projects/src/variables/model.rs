@@ -1,5 +1,6 @@
 //! The requests and results of changes of variables.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use hyperion_vault_app::error::AppError;
@@ -82,8 +83,18 @@ pub struct Plan {
     pub unchanged: Vec<usize>,
     pub objections: Vec<Objection>,
     pub broken: Vec<BrokenEnvironment>,
+    /// What inherits the changed maps. `notes` has a sentence for each layer among them.
+    pub reached: Reached,
     /// Effects that the author may not expect.
     pub notes: Vec<String>,
+}
+
+/// Environments and previews, in any project.
+#[derive(Default)]
+pub struct Reached {
+    pub names: BTreeSet<SecretName>,
+    /// The number of further ones, which the caller may not see.
+    pub others: usize,
 }
 
 pub struct MapPlan {
@@ -93,6 +104,34 @@ pub struct MapPlan {
     pub variables: Vec<VariableChange>,
     /// The keys whose references followed a rename.
     pub followed: Vec<String>,
+    /// See [`ListedMap::layers`]. Only an undo changes layers.
+    pub layers: Vec<LayerEdit>,
+}
+
+/// What a change did to one layer of an environment.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LayerEdit {
+    pub layer: SecretName,
+    pub kind: LayerEditKind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LayerEditKind {
+    Added,
+    Removed,
+    /// It has another place in the order of the layers.
+    Moved,
+}
+
+impl LayerEditKind {
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            LayerEditKind::Added => "added",
+            LayerEditKind::Removed => "removed",
+            LayerEditKind::Moved => "moved",
+        }
+    }
 }
 
 pub struct VariableChange {
@@ -242,4 +281,7 @@ pub struct ListedMap {
     /// The nearest earlier version that can be read. `None` if the variables are unknown.
     pub compared_with: Option<VersionNumber>,
     pub variables: Vec<VariableChange>,
+    /// If there are any, the change wrote no version: `version` and `compared_with` are the one that was current, and
+    /// `variables` are those that the environment gained, lost or took from another source. They never have values.
+    pub layers: Vec<LayerEdit>,
 }
