@@ -87,6 +87,9 @@ pub struct LayerInfo {
     pub is_folder: bool,
     /// Whether its secrets are missing, or it is not shared any more.
     pub is_lost: bool,
+    /// Whether the environment has it only because one of its other layers does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_indirect: bool,
     /// Set for a login, whose variables are `PREFIX_USERNAME` and `PREFIX_PASSWORD`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,

@@ -156,6 +156,9 @@ pub struct DeleteProjectRequest {
 pub struct UndeleteEnvironmentRequest {
     /// The name of a deleted environment, or its ID if several had that name.
     pub environment: String,
+    /// Brings it back even if one of its layers is deleted or no longer shared.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_broken: bool,
     #[serde(default)]
     pub dry_run: bool,
 }

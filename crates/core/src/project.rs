@@ -100,8 +100,8 @@ pub struct Environment {
     pub requests: Option<RequestRule>,
 }
 
-/// An environment or a login in the same mount whose variables an environment inherits. The layers of a layer are not
-/// inherited.
+/// An environment or a login in the same mount whose variables an environment inherits. The list of an environment is
+/// flat: it also has the layers of its layers.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Layer {
     /// Keeps a later project of the same name from supplying the values. For a login it is zero, which is no project's.
@@ -112,17 +112,26 @@ pub struct Layer {
     /// Set if and only if the layer is a login.
     #[n(2)]
     pub prefix: Option<LoginPrefix>,
+    /// See [`Layer::is_indirect`]. Never `Some(false)`, so that other layers keep the encoding of earlier levels.
+    #[n(3)]
+    pub indirect: Option<bool>,
 }
 
 impl Layer {
     #[must_use]
     pub const fn environment(project: ProjectId, path: SecretName) -> Layer {
-        Layer { project, path, prefix: None }
+        Layer { project, path, prefix: None, indirect: None }
     }
 
     #[must_use]
     pub const fn login(path: SecretName, prefix: LoginPrefix) -> Layer {
-        Layer { project: [0; 16], path, prefix: Some(prefix) }
+        Layer { project: [0; 16], path, prefix: Some(prefix), indirect: None }
+    }
+
+    /// Whether nobody added it to the environment, which lists it only while one of its other layers does.
+    #[must_use]
+    pub const fn is_indirect(&self) -> bool {
+        self.indirect.is_some()
     }
 }
 
@@ -315,6 +324,11 @@ impl Environment {
         self.layers.as_deref().unwrap_or_default()
     }
 
+    /// The layers that were added to this environment itself. The others follow from them.
+    pub fn direct_layers(&self) -> impl Iterator<Item = &Layer> {
+        self.layers().iter().filter(|layer| !layer.is_indirect())
+    }
+
     pub fn set_layers(&mut self, layers: Vec<Layer>) {
         self.layers = (!layers.is_empty()).then_some(layers);
     }
@@ -416,5 +430,12 @@ mod tests {
         let id = "02".repeat(16);
         let expected = format!("866162f461636164818250{id}63652f668190{id}");
         assert_eq!(hex::encode(minicbor::to_vec(&*environment).unwrap()), expected);
+    }
+
+    #[test]
+    fn encoding_of_an_indirect_layer_is_stable() {
+        let direct = Layer::environment([2; 16], SecretName::parse("e/f").unwrap());
+        let encoded = minicbor::to_vec(Layer { indirect: Some(true), ..direct }).unwrap();
+        assert_eq!(hex::encode(encoded), format!("8450{}63652f66f6f5", "02".repeat(16)));
     }
 }

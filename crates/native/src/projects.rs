@@ -112,7 +112,7 @@ pub(crate) async fn delete(projects: &Projects, call: &mut Call) -> HandlerResul
 pub(crate) async fn undelete(projects: &Projects, call: &mut Call) -> HandlerResult {
     let (caller, request) = call.principal_with::<UndeleteEnvironmentRequest>().await?;
     let permit = projects.authorize(&caller, &call.parameter)?;
-    let change = Change::Undelete { environment: request.environment };
+    let change = Change::Undelete { environment: request.environment, allow_broken: request.allow_broken };
     apply(projects, &permit, change, request.dry_run, call).await
 }
 
@@ -220,8 +220,8 @@ fn with_kinds(people: Vec<String>, groups: Vec<String>) -> Vec<(IdentityKind, St
     people.chain(groups.into_iter().map(|name| (IdentityKind::Group, name))).collect()
 }
 
-fn layer(LayerSummary { path, is_folder, is_lost, prefix }: LayerSummary) -> LayerInfo {
-    LayerInfo { path, is_folder, is_lost, prefix }
+fn layer(LayerSummary { path, is_folder, is_lost, is_indirect, prefix }: LayerSummary) -> LayerInfo {
+    LayerInfo { path, is_folder, is_lost, is_indirect, prefix }
 }
 
 fn details(project: ProjectSummary) -> ProjectDetails {

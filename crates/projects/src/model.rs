@@ -56,6 +56,8 @@ pub struct LayerSummary {
     pub is_folder: bool,
     /// Whether it is deleted, or is not shared any more.
     pub is_lost: bool,
+    /// Whether the environment has it only because one of its other layers does.
+    pub is_indirect: bool,
     /// Set for a login, whose variables are `PREFIX_USERNAME` and `PREFIX_PASSWORD`.
     pub prefix: Option<String>,
 }
@@ -171,6 +173,8 @@ pub enum Change {
     /// Takes the name or the ID of a deleted environment.
     Undelete {
         environment: String,
+        /// Whether to bring it back even if one of its layers is deleted or no longer shared.
+        allow_broken: bool,
     },
     Owners(OwnersChange),
     Layers(LayersChange),

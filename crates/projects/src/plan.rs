@@ -100,7 +100,9 @@ impl<'a, 'c> Planner<'a, 'c> {
                 }
                 left
             }
-            Change::Undelete { environment } => Some(self.undelete(before.clone(), environment)?),
+            Change::Undelete { environment, allow_broken } => {
+                Some(self.undelete(before.clone(), environment, *allow_broken)?)
+            }
             Change::Owners(change) => Some(self.change_owners(existing()?, change)?),
             Change::Layers(change) => Some(self.change_layers(existing()?, change)?),
             Change::Settings(change) => Some(self.change_settings(existing()?, change)),

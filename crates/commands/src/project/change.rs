@@ -72,7 +72,7 @@ impl ChangeOptions {
 /// Adds the way to insist to the refusal of a change that would stop an environment from starting.
 pub(super) fn explain(error: ClientError) -> anyhow::Error {
     if error.has_code(ErrorCode::ForceRequired) {
-        return anyhow::anyhow!("{error}\ncorrect the variables first, or pass --allow-broken");
+        return anyhow::anyhow!("{error}\nto make the change anyway, pass --allow-broken");
     }
     with_upgrade_hint(error)
 }

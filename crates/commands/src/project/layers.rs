@@ -12,7 +12,8 @@ use super::parse_environment;
 /// Let environments inherit the variables of others or of a login, or end that.
 ///
 /// Everyone who can read an environment can also read its layers, and `run` and `env` merge them. A new layer overrides
-/// the earlier ones, and the environment overrides them all. The command first shows who gains or loses access.
+/// the earlier ones, and the environment overrides them all. A layer brings its own layers along, and the environments that
+/// inherit this one follow the change. The command first shows who gains or loses access.
 ///
 /// With --as, the layer is a secret with a username and a password, such as a rotating database login. An admin, or an
 /// owner of the project that contains it, must add it or first share it with `project share`.
@@ -39,7 +40,7 @@ pub(super) struct LayerArgs {
     /// Layer to stop inheriting; its variables are not deleted (repeatable)
     #[arg(long, value_name = "LAYER", value_delimiter = ',', group = "change")]
     remove: Vec<String>,
-    /// Make the change even if an environment then cannot start
+    /// Make the change even if an environment then cannot start, or a policy can no longer read it
     #[arg(long)]
     allow_broken: bool,
     #[command(flatten)]
@@ -48,7 +49,8 @@ pub(super) struct LayerArgs {
 
 /// Let other projects use an environment or a login as a layer, or withdraw it.
 ///
-/// Their owners can then let anyone read it. They cannot change it, read its own layers, or share it further.
+/// Their owners can then let anyone read it. They cannot change it or share it further. To use an environment
+/// that has layers, they need those shared too.
 /// Only an admin, or an owner of the project that contains it, can share a login.
 #[derive(Args)]
 #[command(

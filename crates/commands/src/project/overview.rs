@@ -107,7 +107,9 @@ fn describe(Overview { details, access, temporary, previews, request_rules }: &O
 fn describe_layers(details: &ProjectDetails) -> Vec<String> {
     let name = |layer: &LayerInfo| {
         let prefix = layer.prefix.as_ref().map(|prefix| format!(" as {prefix}")).unwrap_or_default();
-        format!("{}{prefix}{}", layer.path, if layer.is_lost { " (missing or no longer shared)" } else { "" })
+        let indirect = if layer.is_indirect { " (indirect)" } else { "" };
+        let lost = if layer.is_lost { " (missing or no longer shared)" } else { "" };
+        format!("{}{prefix}{indirect}{lost}", layer.path)
     };
     let layers = details.layers.iter().map(|(of, layers)| [of.clone(), joined(layers.iter().map(name))]);
     let shares = details.shares.iter().map(|(of, projects)| [of.clone(), projects.join(", ")]);

@@ -187,7 +187,7 @@ impl Planner<'_, '_> {
         Ok(members.into_values().take(UNASSIGNED_MAX).collect())
     }
 
-    /// Returns the order of the layers of `record`, and of each environment of the project that inherits it.
+    /// Returns the order of the direct layers of `record`, and of each environment of the project that inherits it.
     fn layer_orders(
         &self,
         project: &Project,
@@ -198,7 +198,7 @@ impl Planner<'_, '_> {
         let id_of = |layer: &Layer| listed_id(project, &all, layer);
         let order_of = |environment: &Environment| {
             let of = project.id_of(environment);
-            let layers = Vec::from_iter(environment.layers().iter().filter_map(id_of));
+            let layers = Vec::from_iter(environment.direct_layers().filter_map(id_of));
             let is_deleted = |id: &EnvironmentId| earlier.iter().any(|it| it.record.id == Some(*id));
             // An earlier deletion knows the place of its own environment, unless the layers were changed since.
             let mut known = earlier.iter().rev().flat_map(|deleted| &deleted.orders);

@@ -7,8 +7,10 @@ use hyperion_vault_app::access::identity::{Revised, RightsReader, RoleChange};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::date;
 use hyperion_vault_app::secrets::environments::can_be_undeleted;
+use hyperion_vault_app::secrets::resolved::layer_sources;
 use hyperion_vault_app::secrets::steps::SecretStep;
 use hyperion_vault_core::access_event::AccessEventKind;
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::identity::IdentityKind;
 use hyperion_vault_core::name::{RoleName, SecretName};
 use hyperion_vault_core::project::{
@@ -33,7 +35,12 @@ const NO_SUCH_PROJECT: AppError = AppError::NotFound(
 
 impl Planner<'_, '_> {
     /// `wanted` is the name or the ID of a deleted environment.
-    pub(crate) fn undelete(&mut self, project: Option<Project>, wanted: &str) -> Result<Project, AppError> {
+    pub(crate) fn undelete(
+        &mut self,
+        project: Option<Project>,
+        wanted: &str,
+        allow_broken: bool,
+    ) -> Result<Project, AppError> {
         let mut project = project.ok_or(NO_SUCH_PROJECT)?;
         let mut others = undeletable(self.view, &project)?;
         let deleted = self.take_wanted(&project, &mut others, wanted)?;
@@ -53,7 +60,8 @@ impl Planner<'_, '_> {
         let own = Place { path: path.clone(), is_folder: deleted.record.is_folder };
         let mut environment = self.restore_roles(&deleted, &Reach { own, layers: Vec::new() })?;
         self.restore_members(&project, &deleted, &environment, &path)?;
-        self.restore_layers(&project, &deleted, &mut environment, &path)?;
+        let lost = self.restore_layers(&project, &deleted, &mut environment, &path)?;
+        self.check_lost_layers(&project, &environment, lost, allow_broken)?;
         self.restore_as_layer(&mut project, &deleted, &path)?;
         if !deleted.revoked.is_empty() {
             let names = Vec::from_iter(deleted.revoked.iter().map(ToString::to_string)).join(", ");
@@ -218,14 +226,14 @@ impl Planner<'_, '_> {
         Ok(())
     }
 
-    /// Gives the environment those of its layers that it could still get.
+    /// Gives the environment those of its direct layers that it could still get, and returns the others.
     fn restore_layers(
         &mut self,
         project: &Project,
         deleted: &DeletedEnvironment,
         environment: &mut Environment,
         path: &SecretName,
-    ) -> Result<(), AppError> {
+    ) -> Result<Vec<SecretName>, AppError> {
         let all = self.projects.all(self.view)?;
         let usable = |id: &EnvironmentId| {
             all.iter().find_map(|source| {
@@ -240,20 +248,51 @@ impl Planner<'_, '_> {
         };
         let own = deleted.orders.iter().filter(|order| Some(order.of) == deleted.record.id);
         let ids = own.flat_map(|order| &order.layers);
-        let layers = Vec::from_iter(ids.filter_map(|id| usable(id).or_else(|| login(id))));
+        let restored = Vec::from_iter(ids.map(|id| usable(id).or_else(|| login(id))));
+        let layers = Vec::from_iter(restored.iter().flatten().cloned());
         for layer in &layers {
             self.add_layer_step(layer, path);
         }
-        let mut lost = deleted.record.layers().to_vec();
-        lost.retain(|layer| !layers.contains(layer));
-        if layers.len() < deleted.record.layers().len() {
-            let names = Vec::from_iter(lost.iter().map(|layer| layer.path.as_str())).join(", ");
-            self.warn(format!(
-                "{path} loses the variables of layers that are deleted or no longer shared: {names}"
-            ));
+        let mut lost = Vec::from_iter(deleted.record.direct_layers());
+        // The record has the paths of that time, so only its position identifies a layer that was renamed since.
+        if lost.len() == restored.len() {
+            let mut restored = restored.iter();
+            lost.retain(|_| restored.next().is_some_and(Option::is_none));
         }
+        lost.retain(|layer| !layers.contains(layer));
         environment.set_layers(layers);
-        Ok(())
+        Ok(lost.into_iter().map(|layer| layer.path.clone()).collect())
+    }
+
+    /// Refuses to bring the environment back without the layers `lost`, or with one whose secret is gone.
+    fn check_lost_layers(
+        &mut self,
+        project: &Project,
+        environment: &Environment,
+        mut lost: Vec<SecretName>,
+        allow_broken: bool,
+    ) -> Result<(), AppError> {
+        let reach = self.projects.reach(self.view, project, environment)?;
+        let sources = layer_sources(self.view, project, environment, &reach)?;
+        lost.extend(sources.into_iter().filter(|source| source.is_lost()).map(|source| source.path));
+        let Some(first) = lost.first() else { return Ok(()) };
+        let names = Vec::from_iter(lost.iter().map(SecretName::as_str)).join(", ");
+        let loss = format!("the variables of layers that are deleted or no longer shared: {names}");
+        if allow_broken {
+            self.warn(format!("{} loses {loss}", reach.own.path));
+            return Ok(());
+        }
+        let is_first =
+            |it: &&DeletedEnvironment| project.path_of(&it.record.name).is_ok_and(|path| path == *first);
+        let advice = match project.deleted().iter().find(is_first) {
+            Some(layer) => {
+                format!("run `{}`", undelete_command(&self.argument(), layer.record.name.as_str()))
+            }
+            None => format!("ask the owners of {first} to undelete it or share it again"),
+        };
+        let message =
+            format!("nothing was changed, because {} would lack {loss}; first {advice}", reach.own.path);
+        Err(AppError::Rejected(ErrorCode::ForceRequired, message))
     }
 
     /// Puts the environment back among the layers of its project's environments. Other projects still list it.
@@ -276,6 +315,7 @@ impl Planner<'_, '_> {
                 order.layers.iter().take_while(|id| **id != own).any(|before| Some(*before) == id)
             };
             let mut layers = inheriting.layers().to_vec();
+            layers.retain(|layer| !layer.is_indirect() || layer.path != *path);
             layers.insert(layers.iter().rposition(was_before).map_or(0, |last| last + 1), restored.clone());
             let target = format!("{}/{}", project.folder, inheriting.name);
             if layers.len() > ENVIRONMENT_LAYERS_MAX {

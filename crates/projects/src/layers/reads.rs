@@ -76,6 +76,7 @@ fn summarize(environment: &Environment, sources: Vec<Source>) -> Vec<LayerSummar
             path: source.path.to_string(),
             is_folder: source.form == Form::Folder,
             is_lost: source.is_lost(),
+            is_indirect: layer.is_some_and(|layer| layer.is_indirect()),
             prefix: layer.and_then(|layer| layer.prefix.as_ref()).map(ToString::to_string),
         }
     };

@@ -92,6 +92,9 @@ pub(super) struct UndeleteArgs {
     /// Name of the environment, or its ID if several had that name
     #[arg(value_parser = parse_environment)]
     name: String,
+    /// Bring it back even if one of its layers is deleted or no longer shared
+    #[arg(long)]
+    allow_broken: bool,
     #[command(flatten)]
     options: ChangeOptions,
 }
@@ -215,7 +218,11 @@ async fn delete(client: &Client, project: &Project, args: &DeleteArgs) -> anyhow
 
 async fn undelete(client: &Client, project: &str, args: &UndeleteArgs) -> anyhow::Result<()> {
     let send = async |client: &Client, dry_run: bool| {
-        let request = UndeleteEnvironmentRequest { environment: args.name.clone(), dry_run };
+        let request = UndeleteEnvironmentRequest {
+            environment: args.name.clone(),
+            allow_broken: args.allow_broken,
+            dry_run,
+        };
         client.undelete_environment(project, &request).await
     };
     args.options.run(client, None, send).await.map(drop)

@@ -83,7 +83,10 @@ impl Level for ClusterSetting {
             ClusterSetting::MethodRole(setting) => setting.level(),
             ClusterSetting::UserMapping(setting) => setting.level(),
             ClusterSetting::Project(project) => {
-                since(WHOLE_ENVIRONMENTS_SINCE, project.layer_history.is_some())
+                let deleted = project.deleted().iter().map(|deleted| &deleted.record);
+                let mut layers = project.environments.iter().chain(deleted).flat_map(|it| it.layers());
+                let has_indirect_layers = layers.any(|layer| layer.is_indirect());
+                since(WHOLE_ENVIRONMENTS_SINCE, has_indirect_layers || project.layer_history.is_some())
             }
             ClusterSetting::Destination(_)
             | ClusterSetting::Quotas(_)

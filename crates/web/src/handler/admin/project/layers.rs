@@ -114,6 +114,7 @@ pub(super) fn fill(request: &Request<'_>, page: &mut AdminPage) {
             let name = if layer.prefix.is_some() { full_path.as_str() } else { name };
             let badge =
                 layer.is_lost.then(|| Link::plain("missing or no longer shared").styled(LinkStyle::Warning));
+            let shown = if layer.is_indirect { format!("{shown} (indirect)") } else { shown };
             inherited.push(row(
                 [Link::plain(shown)].into_iter().chain(badge).collect(),
                 name,

@@ -239,7 +239,9 @@ fn plan(request: &Request<'_>, task: Task, form: &Form) -> Planned {
         Task::Delete => {
             Change::Delete { environment, keep_secrets: form.text("secrets") == "keep", allow_broken }
         }
-        Task::Undelete => Change::Undelete { environment: request.query.text("name").to_owned() },
+        Task::Undelete => {
+            Change::Undelete { environment: request.query.text("name").to_owned(), allow_broken }
+        }
         Task::Layers(task) => {
             Change::Layers(LayersChange { allow_broken, ..task.change(&request.query, form)? })
         }
