@@ -3,6 +3,7 @@
 
 mod api;
 mod branch_keys;
+mod changes;
 mod clouds;
 mod conversion;
 mod database;

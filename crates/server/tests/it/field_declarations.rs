@@ -44,9 +44,7 @@ fn a_new_field_has_the_newest_level_and_a_released_one_has_none() {
     for (operation, field) in declared() {
         let name = format!("{operation}: {}", field.name);
         removed.remove(&name);
-        // A reset must end logins during an upgrade too. It stores no field that an older member could ignore.
-        let is_stored = field.name != "end_logins";
-        let is_new = is_stored && !released.contains(&name);
+        let is_new = !released.contains(&name);
         if field.since != if is_new { FEATURE_LEVEL } else { FIRST_FEATURE_LEVEL } {
             wrong.insert(format!("{name}@{}", field.since));
         }

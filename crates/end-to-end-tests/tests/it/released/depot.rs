@@ -45,6 +45,8 @@ pub(super) async fn assert_usable(
     ] {
         let (method, path) = line.split_once(' ').unwrap();
         let request = vault.request(method.parse().unwrap(), &format!("/v1/{path}")).bearer_auth(token);
+        let request =
+            if path.contains("?version=") { request.header("x-vault-layers", "stored") } else { request };
         expect(if body.is_null() { request } else { request.json(&body) }, status).await;
     }
 }

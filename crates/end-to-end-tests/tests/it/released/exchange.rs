@@ -13,6 +13,8 @@ const READER: &str = "10.0.0.1";
 const CONCURRENCY: usize = 8;
 /// Response fields that later requests modify.
 const VOLATILE_FIELDS: [&str; 1] = ["last_used_at"];
+/// Releases before 0.10.0 answered this read of an environment with its stored map, which now needs a header.
+const STORED_MAP: &str = "/v1/secrets/depot/preview/pr-12";
 
 /// A request and its recorded response.
 #[derive(Clone, Serialize, Deserialize)]
@@ -110,6 +112,9 @@ impl Exchange {
         request = request.header("x-forwarded-for", &self.from);
         if let Some(name) = &self.token {
             request = request.bearer_auth(&vault.tokens[name]);
+        }
+        if self.path == STORED_MAP {
+            request = request.header("x-vault-layers", "stored");
         }
         if let Some(key) = &self.idempotency_key {
             request = request.header("idempotency-key", key);

@@ -1,6 +1,7 @@
 //! Generates fixtures: stores every kind of data with a release's binary and records its responses.
 
 mod access;
+mod changes;
 mod content;
 mod credentials;
 mod database;
@@ -69,6 +70,7 @@ async fn write_the_release() {
     let recipient = AgeKey::generate(&release.join(RECOVERY_KEY)).recipient;
     team::record(&release).await;
     requests::record(&release).await;
+    changes::record(&release).await;
     server_init::record(&release).await;
     rewound::record(&release).await;
     let backed_up = stopped(&release, &recipient).await;

@@ -86,13 +86,13 @@ pub(super) async fn assert_restores(release: &Path, mut manifest: Manifest) {
     assert_eq!(asked["approvals_required"], 2);
 }
 
-async fn call(vault: &Vault, token: &str, line: &str, body: Value, status: u16) -> Value {
+pub(super) async fn call(vault: &Vault, token: &str, line: &str, body: Value, status: u16) -> Value {
     let (method, path) = line.split_once(' ').unwrap();
     let request = vault.request(method.parse().unwrap(), &format!("/v1/{path}")).bearer_auth(token);
     expect(if body.is_null() { request } else { request.json(&body) }, status).await
 }
 
-async fn new_token(vault: &Vault, name: &str) -> String {
+pub(super) async fn new_token(vault: &Vault, name: &str) -> String {
     log_in(vault, name).await["client_token"].as_str().unwrap().to_owned()
 }
 
