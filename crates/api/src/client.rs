@@ -154,6 +154,13 @@ struct RetryableRequest<'a> {
     body: &'a (dyn Fn() -> Option<(&'static str, Body)> + Send + Sync),
 }
 
+impl RetryableRequest<'_> {
+    /// Whether another node can give a better answer than one that is stale.
+    fn reads_replicated_state(&self) -> bool {
+        self.takes_consistency || (self.method == Method::GET && self.path.is_vault_api())
+    }
+}
+
 /// How up to date the responding node must be.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Freshness {
@@ -379,7 +386,7 @@ impl Client {
             match attempt {
                 AttemptOutcome::Response(response) => {
                     self.shared.preferred.store(at, Ordering::Relaxed);
-                    if !(call.takes_consistency && response.headers().contains_key(STALE_HEADER)) {
+                    if !(call.reads_replicated_state() && response.headers().contains_key(STALE_HEADER)) {
                         return Ok(Round::Response(response));
                     }
                     stale = Some(response);

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// Response header of `GET /v1/admin/cluster`, sent once for each warning about the node's configuration.
 pub const WARNING_HEADER: &str = "x-vault-warning";
-/// Marks the responses of a node that has not been in step with a leader for several seconds.
+/// Marks a read that no leader confirmed, and all responses of a node that has been out of step for several seconds.
 pub const STALE_HEADER: &str = "x-vault-stale";
 /// Response header of `GET /v1/admin/cluster`: `true` if the node serves reads without a token, otherwise `false`.
 pub const TOKENLESS_READS_HEADER: &str = "x-vault-tokenless-reads";

@@ -65,6 +65,8 @@ pub struct Call {
     pub(crate) authority: Option<Authority>,
     /// Whether the route accepts `?consistency=`.
     pub(crate) takes_consistency: bool,
+    /// Whether the node tried to confirm its state with a leader, and answers without that.
+    pub(crate) is_unconfirmed: bool,
     /// The raw path and query.
     target: Option<PathAndQuery>,
     query: Option<String>,
@@ -110,6 +112,7 @@ impl Call {
             wrapping: None,
             authority: head.uri.authority().cloned(),
             takes_consistency: false,
+            is_unconfirmed: false,
             target: head.uri.path_and_query().cloned(),
             query: head.uri.query().map(str::to_owned),
             is_http1: head.version < Version::HTTP_2,

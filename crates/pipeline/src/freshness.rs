@@ -129,7 +129,7 @@ impl Pipeline {
                 Ok(Basis::Optimistic { settings_revision: meta::settings_revision(&*self.replica.view())? })
             }
             Strategy::Optimistic | Strategy::Barrier => self.replica.barrier().await.map(|()| Basis::Current),
-            _ => self.read_basis(strategy, staleness_max, token_needs_current).await,
+            _ => self.read_basis(strategy, staleness_max, token_needs_current, call).await,
         }
     }
 
@@ -138,6 +138,7 @@ impl Pipeline {
         strategy: Strategy,
         staleness_max: Option<Duration>,
         token_needs_current: bool,
+        call: &mut Call,
     ) -> Result<Basis, AppError> {
         let is_too_stale = || staleness_max.is_some_and(|limit| self.replica.staleness() > limit);
         let catches_up = matches!(strategy, Strategy::CatchUp | Strategy::FollowLeader);
@@ -152,6 +153,7 @@ impl Pipeline {
                 _ => {}
             }
         }
+        call.is_unconfirmed = strategy != Strategy::Local && !matches!(caught_up, Ok(true));
         match caught_up {
             Ok(true) => Ok(Basis::Current),
             _ if is_too_stale() => Err(AppError::unavailable_because(
@@ -169,11 +171,21 @@ impl Pipeline {
     /// never happens after a change was applied, which makes the basis current.
     ///
     /// `started_at` is the applied index from before the basis was established.
-    pub(crate) async fn must_restart(&self, result: ResultKind, started_at: u64) -> Result<bool, AppError> {
+    pub(crate) async fn must_restart(
+        &self,
+        result: ResultKind,
+        started_at: u64,
+        call: &mut Call,
+    ) -> Result<bool, AppError> {
         match request::basis() {
             Some(Basis::Rejected) => return self.replica.barrier().await.map(|()| true),
             Some(Basis::Optimistic { .. }) if result != ResultKind::Final => self.replica.barrier().await?,
-            _ if result == ResultKind::Miss && self.replica.catch_up_after_miss().await? => {}
+            Some(Basis::Local) if result == ResultKind::Miss => {
+                call.is_unconfirmed = !self.replica.catch_up().await?;
+                if call.is_unconfirmed {
+                    return Ok(false);
+                }
+            }
             _ => return Ok(false),
         }
         Ok(self.replica.applied_index() != started_at)

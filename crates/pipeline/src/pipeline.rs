@@ -13,6 +13,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
 use futures::FutureExt;
+use hyperion_vault_api::cluster::STALE_HEADER;
 use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::error::{AppError, Unavailability};
 use hyperion_vault_app::limits::memory::{self, MemoryBudget};
@@ -132,7 +133,11 @@ impl Pipeline {
         let result = result.and_then(|response| call.admit_response(response));
         // An unread body ends an HTTP/1 connection, and the client must not send its next request there.
         let closes = call.is_http1 && !call.drain_body().await;
+        let is_unconfirmed = call.is_unconfirmed;
         let mut response = self.record(frontend, call, result).await;
+        if is_unconfirmed {
+            response.headers_mut().insert(STALE_HEADER, HeaderValue::from_static("true"));
+        }
         quota.add_headers(&mut response);
         if closes {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
@@ -170,7 +175,7 @@ impl Pipeline {
         call.check_lockout(Some(route.admission))?;
         let mut result = self.run_handler(frontend, route.endpoint, call).await;
         let kind = ResultKind::of(&result, call);
-        if self.must_restart(kind, started_at).await? {
+        if self.must_restart(kind, started_at, call).await? {
             request::set_basis(Basis::Current);
             call.audit.restart();
             let route = self.reroute(frontend, route, call).await?;

@@ -64,6 +64,34 @@ async fn isolated_leader_acknowledges_nothing() {
     cluster.expect_equal_state(&written).await;
 }
 
+/// Regression test: for its first five seconds, a follower that was cut off served old values without marking them.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_marks_reads_as_soon_as_it_is_cut_off() {
+    let Some(cluster) = Cluster::start_partitionable(3).await else { return };
+    let leader = cluster.leader().await;
+    let cut_off = cluster.others(&[leader])[0];
+    let path = "/v1/secret/data/app";
+    let write = async |mode: &str| {
+        expect(cluster.admin(leader, Method::POST, path).json(&json!({"data": {"MODE": mode}})), 200).await;
+    };
+    let is_marked = async |path: &str| {
+        let response = cluster.admin(cut_off, Method::GET, path).send().await.unwrap();
+        assert_eq!(response.status(), 200, "{path}");
+        response.headers().contains_key("x-vault-stale")
+    };
+    write("old").await;
+    assert!(!is_marked(path).await);
+    cluster.cut(cut_off);
+    write("new").await;
+
+    assert!(!is_marked("/v1/secrets/app?consistency=local").await);
+    assert_eq!(tokio::join!(is_marked(path), is_marked("/v1/secrets/app")), (true, true));
+    for command in [&["run", "--all", "app", "--", "printenv", "MODE"][..], &["read", "secret/data/app"]] {
+        let (code, output) = super::terminal::run_at(&cluster, &[cut_off, leader], command);
+        assert_eq!((code, output.contains("new")), (Some(0), true), "{output}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn majority_survives_leader_partition() {
     let Some(cluster) = Cluster::start_partitionable(3).await else { return };
