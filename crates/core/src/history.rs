@@ -1,9 +1,10 @@
 //! Version history: the author, timestamps and state of each version of a secret, and its retention settings.
 
-use std::collections::BTreeMap;
+mod custom_metadata;
 
 use minicbor::{Decode, Encode};
 
+pub use self::custom_metadata::{CustomMetadata, KEEP_CASE};
 use crate::auth::SecretsMount;
 use crate::limits::{
     CUSTOM_METADATA_KEY_BYTES_MAX, CUSTOM_METADATA_KEYS_MAX, CUSTOM_METADATA_VALUE_BYTES_MAX,
@@ -33,6 +34,10 @@ pub enum HistoryError {
     LifetimeTooLong,
     #[error("custom_metadata must have at most {CUSTOM_METADATA_KEYS_MAX} keys")]
     TooManyKeys,
+    #[error(
+        "custom_metadata must have at most {CUSTOM_METADATA_KEYS_MAX} keys, including the expiry dates and variable_case, which a replacement keeps"
+    )]
+    TooManyWithKept,
     #[error(
         "custom_metadata keys must be 1 to {CUSTOM_METADATA_KEY_BYTES_MAX} bytes long and contain no control characters"
     )]
@@ -93,74 +98,6 @@ pub fn check_lifetime(lifetime: Seconds) -> Result<Seconds, HistoryError> {
         Seconds::ZERO => Err(HistoryError::LifetimeZero),
         long if long > PERIOD_MAX => Err(HistoryError::LifetimeTooLong),
         valid => Ok(valid),
-    }
-}
-
-/// User-defined key-value pairs attached to a secret. They are not encrypted.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct CustomMetadata(BTreeMap<String, String>);
-
-impl CustomMetadata {
-    /// Validates the entries against the size limits. For duplicate keys, the last value wins.
-    pub fn parse<'t>(
-        entries: impl IntoIterator<Item = (&'t str, &'t str)>,
-    ) -> Result<CustomMetadata, HistoryError> {
-        let mut metadata = BTreeMap::new();
-        for (key, value) in entries {
-            if key.is_empty() || !is_valid_text(key, CUSTOM_METADATA_KEY_BYTES_MAX) {
-                return Err(HistoryError::Key);
-            }
-            if !is_valid_text(value, CUSTOM_METADATA_VALUE_BYTES_MAX) {
-                return Err(HistoryError::Value);
-            }
-            metadata.insert(key.to_owned(), value.to_owned());
-            if metadata.len() > CUSTOM_METADATA_KEYS_MAX {
-                return Err(HistoryError::TooManyKeys);
-            }
-        }
-        Ok(CustomMetadata(metadata))
-    }
-
-    /// Iterates over the entries in key order.
-    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &str)> {
-        self.0.iter().map(|(key, value)| (key.as_str(), value.as_str()))
-    }
-
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// Returns a copy with the `removed` keys dropped and `set` inserted. Fails if the result has too many keys.
-    pub fn merged(&self, set: &CustomMetadata, removed: &[String]) -> Result<CustomMetadata, HistoryError> {
-        let kept = self.iter().filter(|(key, _)| !removed.iter().any(|removed| removed == key));
-        CustomMetadata::parse(kept.chain(set.iter()))
-    }
-}
-
-fn is_valid_text(text: &str, bytes_max: usize) -> bool {
-    text.len() <= bytes_max && !text.chars().any(char::is_control)
-}
-
-impl<C> Encode<C> for CustomMetadata {
-    fn encode<W: minicbor::encode::Write>(
-        &self,
-        e: &mut minicbor::Encoder<W>,
-        _: &mut C,
-    ) -> Result<(), minicbor::encode::Error<W::Error>> {
-        e.map(self.0.len() as u64)?;
-        for (key, value) in self.iter() {
-            e.str(key)?.str(value)?;
-        }
-        Ok(())
-    }
-}
-
-impl<'b, C> Decode<'b, C> for CustomMetadata {
-    fn decode(d: &mut minicbor::Decoder<'b>, _: &mut C) -> Result<CustomMetadata, minicbor::decode::Error> {
-        let entries = d.map_iter::<&str, &str>()?.take(CUSTOM_METADATA_KEYS_MAX + 1);
-        let entries = entries.collect::<Result<Vec<_>, _>>()?;
-        CustomMetadata::parse(entries).map_err(minicbor::decode::Error::custom)
     }
 }
 

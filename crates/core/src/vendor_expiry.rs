@@ -70,20 +70,11 @@ pub fn dates(metadata: &CustomMetadata) -> impl Iterator<Item = (&str, &str)> {
     metadata.iter().filter_map(|(entry, date)| Some((key_of(entry)?, date)))
 }
 
-fn key_of(entry: &str) -> Option<&str> {
+pub(crate) fn key_of(entry: &str) -> Option<&str> {
     match entry {
         SECRET_ENTRY => Some(""),
         _ => entry.strip_prefix(KEY_ENTRY_PREFIX).filter(|key| !key.is_empty()),
     }
-}
-
-/// Returns `metadata` with those dates of `stored` that it does not set itself.
-pub fn with_dates_of(
-    stored: &CustomMetadata,
-    metadata: &CustomMetadata,
-) -> Result<CustomMetadata, ExpiryError> {
-    let kept = stored.iter().filter(|(entry, _)| key_of(entry).is_some());
-    CustomMetadata::parse(kept.chain(metadata.iter())).map_err(|_| ExpiryError::TooMany)
 }
 
 /// Dates to set and to remove. If a key is in both, its date is set.

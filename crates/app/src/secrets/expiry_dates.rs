@@ -1,12 +1,12 @@
-//! What an update does with a secret's expiry dates.
+//! What an update does with a secret's expiry dates, and with the other custom metadata that the vault relies on.
 
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::history::CustomMetadata;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::secret::SecretFormat;
-use hyperion_vault_core::state::Refusal;
 use hyperion_vault_core::state::command::MetadataChange;
 use hyperion_vault_core::state::table::{histories, secrets};
+use hyperion_vault_core::state::{Refusal, WHOLE_ENVIRONMENTS_SINCE};
 use hyperion_vault_core::vendor_expiry::{self, ExpiryError};
 use hyperion_vault_crypto::{Plaintext, SecretPayload};
 
@@ -15,13 +15,13 @@ use super::map::field;
 use super::next_payload::ValueSource;
 use super::{SecretChange, Secrets};
 use crate::error::AppError;
-use crate::state::replica::request;
+use crate::state::replica::request::{self, Basis};
 
 /// The most dates that one reminder names.
 const REMINDED_MAX: usize = 3;
 
 impl Secrets {
-    /// Returns the change to the stored metadata. Replacing the custom metadata keeps the dates.
+    /// Returns the change to the stored metadata. A replacement keeps the entries that the vault relies on.
     pub(super) async fn metadata_change(
         &self,
         name: &SecretName,
@@ -34,9 +34,9 @@ impl Secrets {
         let stored = histories::settings(&*self.replica.view(), name)?.custom_metadata;
         let expiry = change.expiry.clone().unwrap_or_default();
         let result = match &change.custom_metadata {
-            Some(MetadataChange::Replace(metadata)) => vendor_expiry::with_dates_of(&stored, metadata)
-                .and_then(|metadata| expiry.applied_to(&metadata))
-                .map(MetadataChange::Replace),
+            Some(MetadataChange::Replace(metadata)) => {
+                expiry.applied_to(&replaced(&stored, metadata)?).map(MetadataChange::Replace)
+            }
             Some(MetadataChange::Merge(set, removed)) => expiry.to_merge(set, removed),
             // The error says that the dates are what does not fit.
             None => expiry.applied_to(&stored).and_then(|_| expiry.to_merge(&CustomMetadata::default(), &[])),
@@ -45,6 +45,23 @@ impl Secrets {
         // Fails before the first of an update's two commands if the entries do not fit.
         result.apply_to(&stored)?;
         Ok(Some(result))
+    }
+
+    /// Returns the change with which the Vault API replaces the custom metadata. Its client reads back only `written`.
+    pub async fn metadata_replacement(
+        &self,
+        name: &SecretName,
+        written: &CustomMetadata,
+    ) -> Result<MetadataChange, AppError> {
+        if request::basis() != Some(Basis::Current) {
+            self.replica.barrier().await?;
+        }
+        let mut metadata =
+            replaced(&histories::settings(&*self.replica.view(), name)?.custom_metadata, written)?;
+        if self.replica.has_level(WHOLE_ENVIRONMENTS_SINCE)? {
+            metadata = metadata.listing_only(written);
+        }
+        Ok(MetadataChange::Replace(metadata))
     }
 
     /// Rejects a new date for a key that the secret will not have. The view must be up to date.
@@ -128,6 +145,10 @@ impl Secrets {
             )
         }))
     }
+}
+
+fn replaced(stored: &CustomMetadata, written: &CustomMetadata) -> Result<CustomMetadata, AppError> {
+    stored.replaced_by(written).map_err(|error| AppError::Invalid(error.to_string()))
 }
 
 fn writes_key(source: &ValueSource, key: &str) -> bool {

@@ -56,6 +56,9 @@ pub(super) struct Metadata<'a> {
     current_version: u64,
     custom_metadata: Option<BTreeMap<&'a str, &'a str>>,
     delete_version_after: String,
+    /// The entries that the vault relies on, and that a replacement of `custom_metadata` left out.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    kept_metadata: BTreeMap<&'a str, &'a str>,
     max_versions: u64,
     oldest_version: u64,
     updated_time: String,
@@ -82,6 +85,7 @@ impl Metadata<'_> {
             current_version: version,
             custom_metadata: plan.custom_metadata().and_then(metadata_map),
             delete_version_after: duration::format_go(Seconds::ZERO),
+            kept_metadata: plan.custom_metadata().into_iter().flat_map(CustomMetadata::unlisted).collect(),
             max_versions: 0,
             oldest_version: version,
             updated_time: rfc3339(plan.updated_at()),
@@ -97,6 +101,7 @@ impl Metadata<'_> {
             current_version: secret.current.get(),
             custom_metadata: metadata_map(&settings.custom_metadata),
             delete_version_after: duration::format_go(settings.delete_after.unwrap_or(Seconds::ZERO)),
+            kept_metadata: settings.custom_metadata.unlisted().collect(),
             max_versions: to_max_versions(settings.versions_max),
             // Zero until a version has been pruned.
             oldest_version: versions
@@ -135,7 +140,10 @@ pub(crate) async fn write(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Ha
     let body = call.bytes().await?;
     let permit = call.principal()?.authorize(operation(&name)?, &name)?;
     let fields = Fields::parse(&body)?;
-    let change = HistoryChange { custom_metadata: metadata_replacement(&fields)?, ..settings(&fields)? };
+    let mut change = settings(&fields)?;
+    if let Some(entries) = fields.string_map("custom_metadata")? {
+        change.custom_metadata = Some(api.secrets.metadata_replacement(&name, &metadata(&entries)?).await?);
+    }
     if change != HistoryChange::default() {
         api.secrets.set_history(permit, change, &mut call.audit).await?;
     }
@@ -234,11 +242,6 @@ pub(super) fn delete_after(fields: &Fields<'_>) -> Result<Option<Setting<Seconds
                 .map_err(|_| invalid("delete_version_after must be at most ten years"))?,
         )),
     })
-}
-
-fn metadata_replacement(fields: &Fields<'_>) -> Result<Option<MetadataChange>, RequestError> {
-    let entries = fields.string_map("custom_metadata")?;
-    entries.map(|entries| Ok(MetadataChange::Replace(metadata(&entries)?))).transpose()
 }
 
 /// Parses a merge patch of the custom metadata, in which `null` removes a key.

@@ -89,7 +89,7 @@ impl ListedVersion {
 
 /// Returns `None` for empty metadata, which KV v2 reports as `null`.
 pub(super) fn metadata_map(metadata: &CustomMetadata) -> Option<BTreeMap<&str, &str>> {
-    (!metadata.is_empty()).then(|| metadata.iter().collect())
+    Some(BTreeMap::from_iter(metadata.listed())).filter(|listed| !listed.is_empty())
 }
 
 /// Serializes a version and its value. The value is `null` if the version is deleted or destroyed.

@@ -6,15 +6,14 @@ use hyperion_vault_core::secret::SecretKind;
 use zeroize::Zeroizing;
 
 use super::{Bytes, Treatment};
+pub use hyperion_vault_core::history::KEEP_CASE;
+
 use crate::entries::is_key;
 use crate::json::RawObject;
 use crate::limits::ENTRIES_MAX;
 use crate::read::read_map;
 use crate::read_error::ReadError;
 use crate::variable::{variable_for_key, variable_for_secret};
-
-/// Custom metadata that keeps the variable of a secret in a folder from being uppercased.
-pub const KEEP_CASE: (&str, &str) = ("variable_case", "keep");
 
 /// The field of a secret that has a single value.
 pub(super) const VALUE: &str = "value";

@@ -45,6 +45,9 @@ pub(super) struct Outline {
     retention: Retention,
     #[serde(default, deserialize_with = "null_as_empty")]
     custom_metadata: BTreeMap<String, String>,
+    /// Further custom metadata, which only hyperion-vault reports.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    kept_metadata: BTreeMap<String, String>,
     #[serde(default, deserialize_with = "null_as_empty")]
     pub(super) versions: BTreeMap<u64, Version>,
 }
@@ -121,6 +124,7 @@ impl Outline {
         findings: &mut Vec<Finding>,
     ) -> Outline {
         self.retention = self.retention.within_limits(path, |finding| findings.push(finding));
+        self.custom_metadata.append(&mut self.kept_metadata);
         self.custom_metadata.retain(|_, value| !value.is_empty());
         let entries = self.custom_metadata.iter().map(|(key, value)| (key.as_str(), value.as_str()));
         if let Err(error) = CustomMetadata::parse(entries) {

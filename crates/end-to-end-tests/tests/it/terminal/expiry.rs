@@ -55,6 +55,43 @@ async fn expiry_date_outlives_new_metadata_and_values() {
     expect_code(&cli(&vault, "secret set a --expires KEY=never"), 0, "updated");
 }
 
+/// Regression test: `vault kv metadata put` erased the dates, and the mark that keeps the case of a variable.
+#[tokio::test]
+async fn entries_that_the_vault_relies_on_survive_a_replacement() {
+    let vault = Vault::start(&[]);
+    create(&vault, "app/apiKey", json!("v")).await;
+    let path = "/v1/secret/metadata/app/apiKey";
+    let shown = async || {
+        let data = vault.expect(Method::GET, path, Value::Null, 200).await["data"].take();
+        (data["custom_metadata"].clone(), data["kept_metadata"].clone())
+    };
+    expect_code(
+        &cli(&vault, "secret set app/apiKey --expires 2020-01-01 --metadata variable_case=keep"),
+        0,
+        "",
+    );
+    vault.expect(Method::PUT, "/v1/secrets/app/apiKey", json!({"custom_metadata": {"a": "b"}}), 200).await;
+    // Terraform must read back exactly what it wrote.
+    for (written, kept) in [
+        (json!({"owner": "a"}), json!({"variable_case": "keep", "vendor_expires": "2020-01-01"})),
+        (json!({"vendor_expires": "2020-01-01"}), json!({"variable_case": "keep"})),
+        (json!({"vendor_expires": "2021-01-01"}), json!({"variable_case": "keep"})),
+        (json!({"owner": "b"}), json!({"variable_case": "keep", "vendor_expires": "2021-01-01"})),
+    ] {
+        vault.expect(Method::PUT, path, json!({"custom_metadata": written}), 204).await;
+        assert_eq!(shown().await, (written, kept));
+        assert!(is_listed(&vault, "/secret/app/apiKey").await);
+        assert_eq!(run(&vault, &["secret", "export", "app"]).stdout, b"apiKey=v\n");
+    }
+    let full: serde_json::Map<_, _> = (0..63).map(|number| (number.to_string(), json!("x"))).collect();
+    let refusal = vault.expect(Method::PUT, path, json!({"custom_metadata": full}), 400).await;
+    assert!(refusal.to_string().contains("including the expiry dates"), "{refusal}");
+
+    expect_code(&cli(&vault, "secret set app/apiKey --expires never --remove-metadata variable_case"), 0, "");
+    assert_eq!(shown().await, (json!({"owner": "b"}), Value::Null));
+    assert_eq!(run(&vault, &["secret", "export", "app"]).stdout, b"APIKEY=v\n");
+}
+
 /// Regression test: setting one entry erased the others.
 #[tokio::test]
 async fn metadata_entries_are_set_and_removed_one_by_one() {
