@@ -2,6 +2,8 @@
 
 use hyperion_vault_core::token::TokenFingerprint;
 
+use hyperion_vault_core::permissions::ROLE_PREFIX;
+
 use crate::listing::text;
 use crate::resource::Kind;
 use crate::{Admin, AdminError, Body, ListChange, Resource, Result};
@@ -45,6 +47,8 @@ impl Admin {
     pub(crate) async fn warn_of_missing_policies(&self, change: &ListChange) {
         let change = change.lowercase();
         let assigned = change.set.iter().flatten().chain(&change.add);
+        // The server checks the names that may stand for roles.
+        let assigned = assigned.filter(|name| !name.starts_with(ROLE_PREFIX));
         for policy in assigned.filter_map(|name| Resource::policy(name).ok()) {
             if let Err(missing @ AdminError::NotFound { .. }) = self.fields(&policy).await {
                 self.warn(&missing.to_string());

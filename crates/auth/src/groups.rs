@@ -128,6 +128,7 @@ impl RightsChange {
         Ok(Group {
             policies: self.policies.as_deref().map_or(Ok(old.policies), policies)?,
             roles: self.roles.as_deref().map_or(Ok(old.roles), roles)?,
+            policy_roles: old.policy_roles,
         })
     }
 }

@@ -41,6 +41,7 @@ impl TokenSettingsInput {
         let settings = TokenSettings {
             inert: self.inert.apply(old.inert),
             project: old.project,
+            policy_roles: old.policy_roles,
             policies: self.policies.as_deref().map_or(Ok(old.policies), policies)?,
             roles: self.roles.as_deref().map_or(Ok(old.roles), roles)?,
             no_default_policy: self.no_default_policy.unwrap_or(old.no_default_policy),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
+use hyperion_vault_core::permissions::ROLE_PREFIX;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::details;
@@ -10,9 +11,6 @@ use crate::failure::{is_invalid_token, with_hint, with_token_hint};
 use crate::http_status::{DENIED, NOT_FOUND};
 use crate::output::Format;
 use crate::remote::{Remote, block_on};
-
-/// Marks a role in the Vault API's lists of policies.
-const ROLE_PREFIX: &str = "role/";
 
 /// Show who you are logged in as, where, and with which rights.
 ///

@@ -129,15 +129,15 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
     if !warnings.is_empty() {
         call.audit.set_success_status(200);
     }
+    let stored = api.service_tokens.token_role(permit.target().name());
     api.cluster_settings.write(&permit, &mut call.audit, change).await?;
-    let former = former.into_inner().flatten();
     let after = written.into_inner().map(shown);
-    if let Some((before, after)) = former.clone().map(shown).zip(after.as_ref()) {
+    if let Some((before, after)) = former.into_inner().flatten().map(shown).zip(after.as_ref()) {
         let [before, after] = [&before, after].map(|role| json!(role).to_string());
         let records = [before.as_bytes(), after.as_bytes()];
         nulls::removal_warnings(&fields, records, permit.can_read()).into_iter().for_each(request::notify);
     }
-    warnings.extend(warn_of_renewals(api, call, permit.target().name(), former).await);
+    warnings.extend(warn_of_renewals(api, call, permit.target().name(), stored).await);
     Ok(Reply::no_content()
         .with_warnings(warnings)
         .with_warnings(after.map(|role| null_warnings(&fields, role)).unwrap_or_default()))

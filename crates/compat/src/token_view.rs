@@ -8,6 +8,7 @@ use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::wrapping::OneTimeInfo;
 use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::permissions::ROLE_PREFIX;
 use hyperion_vault_core::policy::{ADMIN_ROLE, DEFAULT_POLICY, ROOT_POLICY};
 use hyperion_vault_core::policy_name::{PolicyName, RESPONSE_WRAPPING};
 use hyperion_vault_core::service_token::{ServiceToken, TokenGrant};
@@ -21,8 +22,6 @@ use crate::envelope::to_secret_json;
 use crate::reply::Json;
 
 const SERVICE: &str = "service";
-/// Marks a native role in a list of policies.
-const ROLE_PREFIX: &str = "role/";
 
 pub(crate) struct TokenView {
     pub accessor: String,

@@ -238,16 +238,22 @@ impl ClusterSetting {
         }
     }
 
-    /// Removes what only affects how a role or user reads back, for a cluster that can't store it yet.
+    pub(crate) fn token_settings_mut(&mut self) -> Option<&mut TokenSettings> {
+        match self {
+            ClusterSetting::TokenRole(TokenRole { token, .. })
+            | ClusterSetting::AppRole(AppRole { token, .. })
+            | ClusterSetting::JwtRole(JwtRole { token, .. })
+            | ClusterSetting::KubernetesRole(KubernetesRole { token, .. })
+            | ClusterSetting::User(User { token, .. })
+            | ClusterSetting::MethodRole(MethodRole { token, .. })
+            | ClusterSetting::CertificateRole(CertificateRole { token, .. }) => Some(token),
+            _ => None,
+        }
+    }
+
+    /// Removes what only affects how a role or user reads back.
     pub fn clear_inert_token_fields(&mut self) {
-        if let ClusterSetting::TokenRole(TokenRole { token, .. })
-        | ClusterSetting::AppRole(AppRole { token, .. })
-        | ClusterSetting::JwtRole(JwtRole { token, .. })
-        | ClusterSetting::KubernetesRole(KubernetesRole { token, .. })
-        | ClusterSetting::User(User { token, .. })
-        | ClusterSetting::MethodRole(MethodRole { token, .. })
-        | ClusterSetting::CertificateRole(CertificateRole { token, .. }) = self
-        {
+        if let Some(token) = self.token_settings_mut() {
             token.inert = None;
         }
     }

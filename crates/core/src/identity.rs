@@ -127,6 +127,9 @@ pub struct Identity {
     /// An entity's requests for access, stored like its temporary grants.
     #[n(22)]
     pub requests: Option<Vec<AccessRequest>>,
+    /// See [`Assignment::policy_roles`](crate::permissions::Assignment::policy_roles).
+    #[n(23)]
+    pub policy_roles: Option<Vec<RoleName>>,
 }
 
 impl Identity {
@@ -156,6 +159,7 @@ impl Identity {
             is_offboarded: None,
             temporary: None,
             requests: None,
+            policy_roles: None,
         }
     }
 

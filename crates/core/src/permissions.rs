@@ -2,9 +2,12 @@
 //!
 //! A role and a policy may have the same name, so a reference always keeps its kind.
 
+mod assignment;
+
 use minicbor::data::Type;
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
+pub use self::assignment::{Assignee, Assignment, ROLE_PREFIX, as_policy};
 use crate::limits::{IDENTITY_ROLES_MAX, TOKEN_POLICIES_MAX, TOKEN_ROLES_MAX};
 use crate::name::{NameError, RoleName};
 use crate::policy::ADMIN_ROLE;

@@ -5,6 +5,9 @@ mod account;
 mod host;
 mod identifier;
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
 use minicbor::{Decode, Encode};
 
 pub use self::account::DatabaseAccount;
@@ -37,6 +40,21 @@ pub struct Target {
     /// In the [sealed](crate::state::sealed) form, the ciphertext of the whole target.
     #[n(6)]
     pub sealed: Option<GuardedBytes>,
+}
+
+/// Returns a sort key for secrets that are removed one by one. `logins` has the `login_secret` of each rotated secret.
+///
+/// A login that a remaining secret needs comes first, so that its refusal leaves everything in place. Any other login
+/// comes after the secrets that need it.
+pub fn removal_order(
+    name: &str,
+    logins: &BTreeMap<String, String>,
+    is_removed: impl Fn(&str) -> bool,
+) -> (bool, Reverse<usize>) {
+    let is_needed = logins.iter().any(|(rotated, login)| login == name && !is_removed(rotated));
+    let chain =
+        std::iter::successors(logins.get(name), |name| logins.get(*name).filter(|login| login != name));
+    (!is_needed, Reverse(chain.take(logins.len()).count()))
 }
 
 /// How the password is changed.

@@ -2,10 +2,12 @@
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthName, ClusterSetting, MethodSetting, SettingKind, SettingName};
+use hyperion_vault_core::permissions::Assignee;
 use hyperion_vault_core::policy::{ApiCall, Permit, Principal, call};
 use hyperion_vault_core::state::table::cluster_settings;
 
-use crate::access::roles::assignment::check_constraints;
+use crate::access::roles::assignment::{RoleReader, check_constraints};
+use crate::access::roles::policy_roles::may_name_roles;
 use crate::cluster_settings::ClusterSettings;
 use crate::error::AppError;
 use crate::limits::rate_limits::meter;
@@ -37,14 +39,14 @@ impl ClusterSettings {
         Ok(self.read_row(key_of(permit.target()))?.and_then(S::from_setting))
     }
 
-    /// Reads a setting, and notes its revision for a conditional write.
+    /// Reads a setting as it was written, and notes its revision for a conditional write.
     pub(crate) fn read_row(
         &self,
         (mount, kind, name): RowKey<'_>,
     ) -> Result<Option<ClusterSetting>, AppError> {
         let found = self.grants.verified(cluster_settings::get(&*self.replica.view(), mount, kind, name)?)?;
         request::set_seen_revision(revision::of_record(found.as_ref().map(|found| &found.mac)));
-        Ok(found.map(|found| found.setting))
+        Ok(found.map(|found| found.setting.into_written()))
     }
 
     /// Authorizes a write against the current state, so that a denied caller gets no validation errors and causes no password
@@ -73,9 +75,22 @@ impl ClusterSettings {
         audit: &mut AuditContext,
         change: impl Fn(Option<S>) -> Result<S, AppError> + Sync,
     ) -> Result<(), AppError> {
-        let change =
-            move |old: Option<ClusterSetting>| Ok(change(old.and_then(S::from_setting))?.into_setting());
+        let change = |old: Option<ClusterSetting>| {
+            self.edit_as_written(permit, old, |old| Ok(change(old.and_then(S::from_setting))?.into_setting()))
+        };
         self.change_row(permit, key_of(permit.target()), audit, change).await
+    }
+
+    /// Lets `change` edit a setting as it was written, and returns the result in its stored form.
+    pub(crate) fn edit_as_written(
+        &self,
+        permit: &Permit<impl ApiCall>,
+        old: Option<ClusterSetting>,
+        change: impl FnOnce(Option<ClusterSetting>) -> Result<ClusterSetting, AppError>,
+    ) -> Result<ClusterSetting, AppError> {
+        let written = change(old.clone().map(Assignee::into_written))?;
+        let reader = RoleReader { rows: &*self.replica.view(), grants: &self.grants };
+        reader.with_policy_roles(old.as_ref(), written, may_name_roles(permit.caller(), &permit.path()))
     }
 
     /// Deleting a setting that doesn't exist succeeds.

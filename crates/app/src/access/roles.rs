@@ -1,6 +1,7 @@
 //! Creates, updates and deletes roles.
 
 pub mod assignment;
+pub(crate) mod policy_roles;
 
 use std::sync::Arc;
 

@@ -51,6 +51,7 @@ pub(crate) fn attachments<'a>(
         roles: _,
         temporary: _,
         requests: _,
+        policy_roles: _,
         kind: _,
         name: _,
         created_at: _,

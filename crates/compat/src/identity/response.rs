@@ -7,6 +7,7 @@ use hyperion_vault_app::access::auth_mounts::NamedMount;
 use hyperion_vault_app::access::identity::{IdentityDetails, IdentitySummary};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::identity::{Alias, IdentityId, IdentityKind};
+use hyperion_vault_core::permissions::Assignee;
 use hyperion_vault_core::service_token::TokenMetadata;
 use serde_json::{Map, Value, json};
 
@@ -31,7 +32,7 @@ impl AuthMounts {
 }
 
 pub(super) fn details(details: &IdentityDetails, mounts: &AuthMounts) -> Object {
-    let identity = &details.identity;
+    let identity = &details.identity.clone().into_written();
     let mut aliases = identity.aliases.iter().map(|one| alias(identity.id, one, mounts));
     let shared = object([
         ("creation_time", json!(rfc3339(identity.created_at))),

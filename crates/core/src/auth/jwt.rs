@@ -137,4 +137,7 @@ pub struct Group {
     /// Native API roles, at most `TOKEN_ROLES_MAX`.
     #[n(1)]
     pub roles: Vec<RoleName>,
+    /// See [`Assignment::policy_roles`](crate::permissions::Assignment::policy_roles).
+    #[n(2)]
+    pub policy_roles: Option<Vec<RoleName>>,
 }

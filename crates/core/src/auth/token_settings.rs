@@ -39,4 +39,7 @@ pub struct TokenSettings {
     /// The ID of the project whose owners created this user or login role. Such a login role has an entity of its own.
     #[n(11)]
     pub project: Option<[u8; 16]>,
+    /// See [`Assignment::policy_roles`](crate::permissions::Assignment::policy_roles).
+    #[n(12)]
+    pub policy_roles: Option<Vec<RoleName>>,
 }

@@ -64,6 +64,15 @@ impl ParameterRules {
         mentions("policies") && !mentions("roles")
     }
 
+    /// Whether the rule constrains any field that assigns policies or roles.
+    #[must_use]
+    pub fn restricts_assignments(&self) -> bool {
+        self.allowed
+            .keys()
+            .chain(self.denied.keys())
+            .any(|name| name.contains("policies") || name.contains("roles"))
+    }
+
     /// Whether some value of the parameter `name` is accepted. [`ANY`] stands for a parameter of the client's choice.
     pub(super) fn may_accept(&self, name: &str) -> bool {
         let is_allowed = name == ANY

@@ -12,6 +12,7 @@ mod lost_versions;
 mod moved_methods;
 mod offboarding;
 mod people;
+mod policy_roles;
 mod proofs;
 mod record;
 mod restored_leavers;

@@ -2,7 +2,7 @@
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind, IdentityName, StoredIdentity};
-use hyperion_vault_core::permissions::{parse_identity_roles, parse_policies};
+use hyperion_vault_core::permissions::{Assignee, parse_identity_roles, parse_policies};
 use hyperion_vault_core::policy::call::{IdentityPath, Selector};
 use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::service_token::TokenMetadata;
@@ -12,6 +12,7 @@ use super::listing::{IdentityDetails, details};
 use super::members::{self, Members};
 use super::{Identities, IdentityReader, invalid};
 use crate::access::roles::assignment::check_constraints;
+use crate::access::roles::policy_roles::may_name_roles;
 use crate::error::AppError;
 use crate::reused_names::Name;
 use crate::state::replica::request;
@@ -122,15 +123,18 @@ impl Identities {
         let kind = permit.target().kind;
         let selector = input.selector(permit.target());
         let expected = request::take_expected_revision();
+        let may_name_roles = may_name_roles(permit.caller(), &permit.path());
         let plan = |draft: &mut Draft<'_>| {
             let old = draft.reader.select(kind, &selector)?;
             revision::check_record(expected.as_deref(), old.as_ref().map(|old| &old.mac))?;
-            let mut new = starting_point(draft, kind, &selector, old.as_ref(), input)?;
+            let mut new = starting_point(draft, kind, &selector, old.as_ref(), input)?.into_written();
             let was_leaver = new.is_leaver();
             input.apply(&selector, &mut new)?;
+            let stored = old.as_ref().map(|old| &old.identity);
+            new = draft.reader.roles().with_policy_roles(stored, new, may_name_roles)?;
             new.is_paused = (new.is_disabled && !was_leaver).then_some(true);
             let has_new_name = old.as_ref().is_none_or(|old| old.identity.name != new.name);
-            let old_roles = old.as_ref().map(|old| old.identity.roles()).unwrap_or_default();
+            let old_roles = stored.map(Identity::roles).unwrap_or_default();
             if new.roles() != old_roles {
                 check_constraints(permit)?;
                 draft.reader.roles().check_exist(old_roles, new.roles())?;

@@ -92,8 +92,11 @@ impl Logins {
             ListedGroup {
                 name: group.name.to_string(),
                 kind: is_readable.then_some(if group.is_external { "external" } else { "internal" }),
-                rights: is_readable
-                    .then(|| Group { policies: group.policies.clone(), roles: group.roles().to_vec() }),
+                rights: is_readable.then(|| Group {
+                    policies: group.policies.clone(),
+                    roles: group.roles().to_vec(),
+                    policy_roles: None,
+                }),
                 member_count: is_readable.then_some(item.member_entities),
                 source: source.filter(|_| is_readable),
             }

@@ -212,7 +212,8 @@ mod tests {
             PolicyNames::new(texts.iter().map(|text| PolicyName::parse(text).unwrap())).unwrap()
         };
         let role = |text: &str| RoleName::parse(text).unwrap();
-        let group = |policy: &str, role| Group { policies: names(&[policy]), roles: vec![role] };
+        let group =
+            |policy: &str, role| Group { policies: names(&[policy]), roles: vec![role], policy_roles: None };
         let own = TokenSettings { policies: names(&["own"]), ..TokenSettings::default() };
         let groups = [group("b", role("ops")), group("a", role("ops"))];
         let settings = with_group_rights(own, groups.into_iter()).unwrap();

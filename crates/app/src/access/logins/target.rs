@@ -171,6 +171,7 @@ impl RouteTarget<'_> {
             }
             Ok(new)
         };
+        let change = |old| logins.settings.edit_as_written(&self.permit, old, change);
         if kind == SettingKind::User && request::expects_absence() {
             let identities = logins.identities();
             Box::pin(identities.create_user(

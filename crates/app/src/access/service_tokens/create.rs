@@ -24,6 +24,7 @@ use super::{ChosenId, IssuedServiceToken, ServiceTokens, capped_warning, entity_
 use crate::access::auth_mounts::TOKEN_MOUNT;
 use crate::access::identity::IdentityReader;
 use crate::access::roles::assignment::{RoleReader, check_constraints};
+use crate::access::roles::policy_roles::may_name_roles;
 use crate::access::tokens::marked_token;
 use crate::cluster_settings::auth_name;
 use crate::error::AppError;
@@ -60,6 +61,7 @@ pub(super) struct Issuer<'a> {
     path: &'a str,
     pub has_sudo: bool,
     pub is_admin: bool,
+    pub may_name_roles: bool,
 }
 
 impl Issuer<'_> {
@@ -103,6 +105,7 @@ impl ServiceTokens {
             path: &permit.path(),
             has_sudo: permit.has_sudo(),
             is_admin: permit.caller().acl.is_admin(),
+            may_name_roles: may_name_roles(permit.caller(), &permit.path()),
         };
         if !request.roles.is_empty() {
             check_constraints(permit)?;
@@ -148,8 +151,14 @@ impl ServiceTokens {
         request: &TokenRequest,
         audit: &mut AuditContext,
     ) -> Result<IssuedServiceToken, AppError> {
-        let issuer =
-            Issuer { parent, kind: &TokenKind::Child, path: SESSION_PATH, has_sudo: false, is_admin: false };
+        let issuer = Issuer {
+            parent,
+            kind: &TokenKind::Child,
+            path: SESSION_PATH,
+            has_sudo: false,
+            is_admin: false,
+            may_name_roles: false,
+        };
         self.issue(&issuer, request, audit).await
     }
 

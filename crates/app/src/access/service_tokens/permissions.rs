@@ -2,7 +2,7 @@
 
 use hyperion_vault_core::auth::TokenRole;
 use hyperion_vault_core::name::RoleName;
-use hyperion_vault_core::permissions::{Permissions, parse_roles};
+use hyperion_vault_core::permissions::{Permissions, ROLE_PREFIX, as_policy, parse_roles};
 use hyperion_vault_core::policy::{DEFAULT_POLICY, Policy, fold_case};
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::state::Bearer;
@@ -41,9 +41,10 @@ impl Issuer<'_> {
         let own = Permissions { roles: held.roles, policies: held.policies };
         let default = policy_name(DEFAULT_POLICY)?;
         let omits_default = request.no_default_policy || role.token.no_default_policy;
-        let mut names =
-            request.policies.iter().map(|name| policy_name(name)).collect::<Result<Vec<_>, _>>()?;
-        let mut roles = parse_roles(&request.roles)?;
+        let Permissions { policies, mut roles } =
+            reader.with_policy_roles(Some(&own), requested(request)?, self.may_name_roles)?;
+        let mut names = policies.as_slice().to_vec();
+        let names_roles = !roles.is_empty();
         let is_unspecified = names.is_empty() && roles.is_empty();
         // Named tokens have the default policy implicitly.
         let holds = |name: &PolicyName| {
@@ -71,7 +72,7 @@ impl Issuer<'_> {
         }
         check_role_allows(role, &names, &roles)?;
         let child = Permissions { policies: normalized(names, own.policies.contains_root())?, roles };
-        if !request.roles.is_empty() && !has_sudo && !has_allowlist(role) {
+        if names_roles && !has_sudo && !has_allowlist(role) {
             check_narrowed(&own, &child, reader)?;
         }
         if !self.is_admin {
@@ -80,6 +81,12 @@ impl Issuer<'_> {
         reader.check_exist(&own.roles, &child.roles)?;
         Ok(child)
     }
+}
+
+fn requested(request: &TokenRequest) -> Result<Permissions, AppError> {
+    let names = request.policies.iter().map(|name| policy_name(name)).collect::<Result<Vec<_>, _>>()?;
+    let policies = PolicyNames::new(names).map_err(|error| AppError::Invalid(format!("a token {error}")))?;
+    Ok(Permissions { roles: parse_roles(&request.roles)?, policies })
 }
 
 /// A `deny` or a wrapping limit restricts the parent's roles, so a child can't take a role without it.
@@ -134,6 +141,9 @@ pub(super) fn check_role_allows(
     if let Some(name) = roles.iter().find(|name| has_allowlist(role) && !role.token.roles.contains(name)) {
         return Err(AppError::Invalid(format!("the role {name} is not in the token role's allowed_roles")));
     }
+    if let Some(name) = roles.iter().find(|name| is_role_disallowed(role, name)) {
+        return Err(AppError::Invalid(format!("the token role disallows the role {name}")));
+    }
     for name in policies {
         let is_allowed =
             name.is_default() || matches(&role.allowed_policies, &role.allowed_policies_glob, name);
@@ -161,6 +171,14 @@ fn has_allowlist(role: &TokenRole) -> bool {
 
 fn is_disallowed(role: &TokenRole, name: &PolicyName) -> bool {
     matches(&role.disallowed_policies, &role.disallowed_policies_glob, name)
+}
+
+/// Only entries that begin with `role/` count, because a pattern such as `*` was written for policies.
+fn is_role_disallowed(role: &TokenRole, name: &RoleName) -> bool {
+    let Some(name) = as_policy(name) else { return false };
+    let mut patterns = role.disallowed_policies_glob.iter().map(PolicyName::as_str);
+    role.disallowed_policies.contains(&name)
+        || patterns.any(|pattern| pattern.starts_with(ROLE_PREFIX) && glob::matches(pattern, name.as_str()))
 }
 
 fn matches(names: &PolicyNames, patterns: &PolicyNames, name: &PolicyName) -> bool {

@@ -39,6 +39,15 @@ fn decode_unnested<C>(decoder: &mut Decoder<'_>, context: &mut C) -> Result<Vec<
     Ok(steps)
 }
 
+impl Command {
+    /// Returns the steps of a batch, or else the command itself, without its conditions.
+    #[must_use]
+    pub fn steps(&self) -> &[Command] {
+        let command = self.inner();
+        if let Command::Batch(batch) = command { &batch.steps } else { std::slice::from_ref(command) }
+    }
+}
+
 impl Batch {
     /// Returns `None` if a step needs an entry of its own. `apply` treats some commands specially, so those that it
     /// does not are listed.

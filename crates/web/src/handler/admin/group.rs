@@ -11,6 +11,7 @@ use hyperion_vault_audit::Action;
 use hyperion_vault_core::auth::SettingKind;
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
+use hyperion_vault_core::permissions::Assignee;
 use hyperion_vault_core::policy::call::{self, IdentityPath, Selector};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_pipeline::Call;
@@ -123,9 +124,10 @@ async fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, 
     target.group = ui.identities.read(&user.principal.permit(call::ReadIdentity(path(&name)))?)?;
     let group = target.group.as_ref().ok_or(AppError::NotFound("no such group"))?;
     page.title = group.identity.name.to_string();
+    let written = group.identity.clone().into_written();
     let mut inputs = vec![
-        roles(group.identity.roles().iter().map(ToString::to_string).collect()),
-        policies(group.identity.policies.iter().map(ToString::to_string).collect()),
+        roles(written.roles().iter().map(ToString::to_string).collect()),
+        policies(written.policies.iter().map(ToString::to_string).collect()),
     ];
     if group.identity.is_external {
         let alias = group.identity.aliases.iter().map(|alias| Link::plain(alias.name.as_str())).collect();

@@ -5,6 +5,7 @@ use hyperion_vault_core::access_event::AccessEvent;
 use hyperion_vault_core::auth::{AuthMethod, AuthName, SettingKind, TokenSettings, User};
 use hyperion_vault_core::identity::{Identity, IdentityKind};
 use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::permissions::Assignee;
 use hyperion_vault_core::policy::{Capability, ParameterRules, Requirement, canonical};
 use hyperion_vault_core::project::Project;
 use hyperion_vault_core::state::table::identities::UniqueKey;
@@ -15,6 +16,7 @@ use serde_json::{Value, json};
 use super::{INVITED, Invitation, Plan};
 use crate::access::identity::{IdentityReader, RightsReader, RoleChange};
 use crate::access::ownership::confined_settings;
+use crate::access::roles::policy_roles::may_name_roles;
 use crate::error::AppError;
 use crate::reused_names::{Attachment, attachments};
 
@@ -131,8 +133,10 @@ impl Invitation<'_> {
                 self.check_for_operator(inviter, plan)?;
                 // An owner's invitation lacks the default policy, which an operator's must have.
                 let kept = plan.pending.as_ref().filter(|user| user.token.project.is_none());
-                let old = kept.map(|user| user.token.clone()).unwrap_or_default();
-                let token = settings.input().apply(old)?;
+                let old = kept.map(|user| &user.token);
+                let written = settings.input().apply(old.cloned().unwrap_or_default().into_written())?;
+                let may_name_roles = may_name_roles(self.caller, &canonical(&self.user_path()));
+                let token = reader.roles().with_policy_roles(old, written, may_name_roles)?;
                 let notices = self.notices(reader, &token, plan)?;
                 plan.notices.extend(notices);
                 return Ok(token);

@@ -98,7 +98,11 @@ fn rights_in(row: Option<ClusterSetting>) -> (Group, Vec<AuthName>, bool) {
         Some(ClusterSetting::UserMapping(user)) => (user.rights, user.groups, false),
         Some(other) => {
             let token = other.token_settings().cloned().unwrap_or_default();
-            (Group { policies: token.policies, roles: token.roles }, Vec::new(), other.has_groups())
+            (
+                Group { policies: token.policies, roles: token.roles, policy_roles: None },
+                Vec::new(),
+                other.has_groups(),
+            )
         }
     }
 }

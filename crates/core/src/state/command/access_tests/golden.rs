@@ -161,7 +161,7 @@ fn settings() -> Vec<(&'static str, &'static str, ClusterSetting)> {
         client_secret: Some(GuardedBytes::new(secret.to_vec())),
         inert: None,
     };
-    let group = Group { policies: some_policies(), roles: some_roles() };
+    let group = Group { policies: some_policies(), roles: some_roles(), policy_roles: None };
     vec![
         ("jwt", "", ClusterSetting::Mount(mount())),
         ("token", "ci", ClusterSetting::TokenRole(token_role(&token))),
@@ -215,6 +215,7 @@ fn token_settings() -> TokenSettings {
         allowed_ips: Some(single_item_list("::1")),
         token_type: Some(text("service")),
         project: None,
+        policy_roles: None,
     }
 }
 

@@ -9,6 +9,7 @@ use crate::identity::{
 use crate::limits::TOKEN_ROLES_MAX;
 use crate::policy::Rule;
 use crate::service_token::{CHOSEN_IDS_SINCE, TokenGrant};
+use crate::state::WHOLE_ENVIRONMENTS_SINCE;
 use crate::state::command::{
     AddSecretId, Bootstrap, ChangeIdentities, CreateRole, DeletePolicy, DeleteRole, EndFallback,
     IssueMarkedToken, IssueServiceToken, IssueToken, LoginWithSecretId, OrphanTokens, PutOneTime, PutPolicy,
@@ -88,6 +89,7 @@ levels! {
         is_offboarded => since(PEOPLE_SINCE, is_offboarded.is_some()),
         temporary => since(TEMPORARY_SINCE, temporary.is_some()),
         requests => since(REQUESTS_SINCE, requests.is_some()),
+        policy_roles => since(WHOLE_ENVIRONMENTS_SINCE, policy_roles.is_some()),
     }
     Alias(IDENTITY_SINCE) {
         id, mount_accessor, name, metadata, custom_metadata, created_at, updated_at, merged_from,

@@ -24,6 +24,7 @@ levels! {
     TokenSettings {
         policies, roles, no_default_policy, ttl, max_ttl, explicit_max_ttl, period, uses_max, allowed_ips,
         token_type, project, inert,
+        policy_roles => since(WHOLE_ENVIRONMENTS_SINCE, policy_roles.is_some()),
     }
     TokenRole {
         allowed_policies, allowed_policies_glob, disallowed_policies, disallowed_policies_glob, is_orphan,
@@ -53,7 +54,7 @@ levels! {
     }
     CertificateConfig { disables_binding, inert, has_alias_metadata }
     Crl { issuer, serials, series, issued_at, others }
-    Group { policies, roles }
+    Group { policies, roles, policy_roles => since(WHOLE_ENVIRONMENTS_SINCE, policy_roles.is_some()) }
     MethodRole { summary, is_for_people, has_groups, data, token => token.level() }
     UserMapping { groups, account, rights => rights.level() }
     SecretsMount {
