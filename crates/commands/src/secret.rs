@@ -308,7 +308,7 @@ async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
         return line(&format!("destroyed {message}"));
     }
     let is_folder = name.ends_with('/');
-    let names = match is_folder {
+    let mut names = match is_folder {
         true => {
             precondition.reject_for_folder()?;
             client
@@ -324,6 +324,9 @@ async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
     if names.is_empty() {
         bail!("no secrets found in {name}");
     }
+    if is_folder {
+        omissions::sort_for_removal(&client, name, &mut names, String::as_str).await;
+    }
     let message = if is_folder { format!("{name} ({})", count(names.len())) } else { name.clone() };
     let warning = match forever {
         true => format!("{message} will be permanently deleted, including all versions."),
@@ -331,7 +334,6 @@ async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
     };
     // These inform a decision. The response to the change itself has the same warnings.
     if *dry_run || !yes {
-        omissions::warn_of_dependents(&client, name).await;
         layer_warning::warn(&client, name).await;
     }
     if *dry_run {

@@ -15,7 +15,7 @@ use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Role, Rule};
 use hyperion_vault_core::project::Project;
-use hyperion_vault_core::secret::{Secret, SecretFormat};
+use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::table::{restore, roles};
 
@@ -108,12 +108,6 @@ impl Planner<'_, '_> {
         let mut names = Vec::new();
         for secret in moved {
             let to = folder::relocated(&secret.name, from, to)?;
-            if secret.format == SecretFormat::UserPass {
-                self.warn(format!(
-                    "a rotation target whose login_secret is {} must be changed to {to}",
-                    secret.name
-                ));
-            }
             names.push((Some(secret.name.clone()), to.clone()));
             self.plan.secrets.push(SecretStep::Move { from: secret.name, id: secret.id, to });
         }

@@ -147,7 +147,6 @@ impl Secrets {
             }
             match self.replica.change(command, audit).await {
                 Ok(_) => {
-                    self.warn_of_lost_login(&secret).await;
                     environments::warn_of_removal(&self.replica.view(), name);
                     return Ok(());
                 }

@@ -19,7 +19,7 @@ use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Denied, Operation, Principal, SecretPermit};
 use hyperion_vault_core::secret::{Secret, SecretId, VersionNumber};
 use hyperion_vault_core::state::command::{CopiedVersion, FinishCopy, StageCopy};
-use hyperion_vault_core::state::table::versions;
+use hyperion_vault_core::state::table::{secrets, versions};
 use hyperion_vault_core::state::{Command, Outcome, Refusal, preview};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::AssociatedData;
@@ -30,10 +30,12 @@ pub use restrictions::{Renamed, check_restrictions};
 use super::change::changed_secret;
 use super::deletion::expected_secret;
 use super::key_timeout::{CONCURRENT_UNWRAPS, KeyTimeout};
+use super::login_secrets::follow_moves;
 use super::{ExpectedVersion, Secrets, environments};
 use crate::error::AppError;
 use crate::failpoint::reached;
 use crate::ports::View;
+use crate::state::batch::batch;
 use crate::state::replica::ChangeError;
 
 /// A KMS limits the calls per second. A round that fails sooner after the previous one does not prove an outage.
@@ -54,6 +56,8 @@ const DELETED_VERSIONS_DENIED: AppError = AppError::denied(
 
 const LOGIN_SECRET_STAYS: &str = "the secret's rotation target has a login_secret, which must be in the same mount; remove the \
     target, move the secret, and set the target again";
+
+const LOGIN_IN_USE: &str = "a rotation is logging in with this secret right now; move it when that has ended";
 
 /// Authorizes copying or moving a secret.
 pub struct MoveCopyPermits {
@@ -136,8 +140,6 @@ impl Secrets {
             audit.set_moved(source.id, id);
         }
         let copy = self.copy(&job, expected, audit).await?;
-        self.warn_of_lost_login(&source).await;
-        environments::warn_of_removal(&self.replica.view(), from);
         environments::warn_of_arrival(&self.replica.view(), to);
         Ok(copy)
     }
@@ -175,14 +177,34 @@ impl Secrets {
             self.stage(job, &view, &source, &mut staged, kms_timeout).await?;
             drop(view);
             reached("relocation", "staged").await;
-            match self.replica.change(job.finish(), audit).await {
-                Ok(effect) => return changed_secret(effect),
+            match self.finish_copy(job, audit).await {
+                Ok(copy) => return Ok(copy),
                 // The source gained a version. The next round stages it, or fails the version check.
                 Err(ChangeError::Refused(Refusal::CopyIncomplete)) => {}
+                // A secret that logs in with the source has moved or changed. The next round finds it again.
+                Err(error) if error.is_race() => {}
                 Err(other) => return Err(other.into()),
             }
         }
         Err(Refusal::CopyIncomplete.into())
+    }
+
+    async fn finish_copy(&self, job: &CopyJob<'_>, audit: &mut AuditContext) -> Result<Secret, ChangeError> {
+        let steps = follow_moves(&self.replica.view(), vec![job.finish()]).await?;
+        if steps.len() == 1 {
+            return Ok(changed_secret(self.replica.change(job.finish(), audit).await?)?);
+        }
+        match self.replica.change(batch(steps)?, audit).await {
+            Err(ChangeError::Refused(Refusal::RotationRunning)) => {
+                return Err(AppError::Conflict(LOGIN_IN_USE.to_owned()).into());
+            }
+            outcome => outcome?,
+        };
+        let moved = secrets::get(&*self.replica.view(), job.to)?.filter(|moved| moved.id == job.id);
+        let moved = moved
+            .ok_or_else(|| AppError::Conflict(format!("{} was changed right after the move", job.to)))?;
+        audit.version_of(moved.id, moved.current);
+        Ok(moved)
     }
 
     /// Stages the versions that are not yet in `staged`.

@@ -14,6 +14,7 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::{AssociatedData, Plaintext, SecretPayload};
 
 use super::key_timeout::KeyTimeout;
+use super::login_secrets::follow_moves;
 use super::move_copy::RESEAL_TIMEOUT;
 use super::{SecretMap, Secrets, map};
 use crate::error::AppError;
@@ -171,7 +172,7 @@ impl Secrets {
                 }
             }
         }
-        Ok(commands)
+        follow_moves(&self.replica.view(), commands).await
     }
 
     async fn content(&self, content: &Content<'_>) -> Result<SecretPayload, AppError> {

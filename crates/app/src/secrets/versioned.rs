@@ -225,11 +225,7 @@ impl Secrets {
             VersionsChange::Destroy => ChangeVersions { destroy: numbers, ..none },
         };
         match self.replica.change(Command::ChangeVersions(command), audit).await {
-            Ok(_) => {
-                self.warn_of_lost_login(&secret).await;
-                Ok(())
-            }
-            Err(ChangeError::Refused(Refusal::SecretNotFound)) => Ok(()),
+            Ok(_) | Err(ChangeError::Refused(Refusal::SecretNotFound)) => Ok(()),
             Err(other) => Err(other.into()),
         }
     }

@@ -30,6 +30,7 @@ use self::request::Basis;
 use self::time::Settling;
 use crate::error::{AppError, Unavailability};
 use crate::ports::{Consensus, KmsFinding, ProposeError, View};
+use crate::secrets::login_secrets::check_logins_stay;
 use crate::state::grants::GrantVerifier;
 
 /// Number of lock stripes for secret names. A collision only causes a wait.
@@ -332,6 +333,7 @@ impl Replica {
         let command = request::add_conditions(command)?;
         self.wait_for_support(&command).await?;
         let (previewed, rights) = self.check_state(|view| self.preview_effect(&command, view)).await?;
+        check_logins_stay(&self.view(), &command).await?;
         audit_effect(&previewed, audit);
         let class = command.reserve_use(&*self.view())?;
         if class != ReserveUse::Removal

@@ -1,13 +1,13 @@
 //! Refuses to hand out only a part of what a name stands for, and finds what depends on a secret that is about to go.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_api::client::{Client, ClientError};
-use hyperion_vault_api::secrets::{Format, SecretMetadata};
+use hyperion_vault_api::secrets::SecretMetadata;
+use hyperion_vault_core::target::removal_order;
 
 use crate::collection::{Collection, ONLY_SECRET, ReadError};
 use crate::http_status::{CONFLICT, DENIED, NOT_FOUND};
-use crate::output::report_error;
 use crate::sources::{Naming, Snapshot, Sources};
 
 /// Reads the sources, and fails if that leaves out secrets that their names cover.
@@ -114,27 +114,18 @@ pub(super) async fn check_folder(
     Ok(())
 }
 
-/// Warns about the secrets whose rotation logs in with `name`, which is about to go. A folder ends with a slash.
-///
-/// This is best effort. The server also warns afterwards, and counts the secrets that the token cannot list.
-pub(super) async fn warn_of_dependents(client: &Client, name: &str) {
-    let is_folder = name.ends_with('/');
-    let Ok(at) = client.locate(name).await else { return };
-    let goes = |other: &str| if is_folder { other.starts_with(at.name()) } else { other == at.name() };
-    if !is_folder {
-        let going = at.client().list_secrets(at.name(), "").await.unwrap_or_default();
-        if !going.iter().any(|secret| goes(&secret.name) && secret.format == Format::UserPass) {
-            return;
-        }
-    }
-    let root = at.root();
-    for secret in at.client().list_secrets("", "").await.unwrap_or_default() {
-        let login = secret.target.and_then(|target| target.login_secret);
-        if let Some(login) = login.filter(|login| goes(login) && !goes(&secret.name)) {
-            report_error(&format!(
-                "warning: {root}{} logs in with {root}{login}, and will fail to rotate until you update its target",
-                secret.name
-            ));
-        }
-    }
+/// Sorts the secrets of a folder that is deleted, or that leaves its mount, so that a refusal for the sake of a rotation
+/// comes before any change. Rotations that the token cannot list are unknown here.
+pub(super) async fn sort_for_removal<T>(
+    client: &Client,
+    folder: &str,
+    items: &mut [T],
+    name: fn(&T) -> &str,
+) {
+    let Ok(at) = client.locate(folder).await else { return };
+    let full = |name: &str| format!("{}{name}", at.root());
+    let listed = at.client().list_secrets("", "").await.unwrap_or_default().into_iter();
+    let logins = listed.filter_map(|secret| Some((full(&secret.name), full(&secret.target?.login_secret?))));
+    let logins = BTreeMap::from_iter(logins);
+    items.sort_by_cached_key(|item| removal_order(name(item), &logins, |other| other.starts_with(folder)));
 }

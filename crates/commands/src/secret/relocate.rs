@@ -151,7 +151,7 @@ async fn relocate(
     check_bare_destinations(client, from, &Vec::from_iter(pairs.iter().map(|(_, to)| to.as_str()))).await?;
     // Check for conflicts before changing anything.
     let existing = names(client, &format!("{}/", to.trim_end_matches('/'))).await?;
-    let (taken, pairs): (Pairs, Pairs) = pairs.into_iter().partition(|(_, to)| existing.contains(to));
+    let (taken, mut pairs): (Pairs, Pairs) = pairs.into_iter().partition(|(_, to)| existing.contains(to));
     let can_skip = operation != Operation::Move && !skip_existing;
     let hint = if can_skip { "; use --no-clobber to skip existing secrets" } else { "" };
     match taken.first() {
@@ -160,11 +160,13 @@ async fn relocate(
         None => {}
     }
     if *dry_run && operation == Operation::Move {
-        omissions::warn_of_dependents(client, &folder).await;
         layer_warning::warn(client, &folder).await;
     }
     if *dry_run {
         return preview(client, operation, &pairs).await;
+    }
+    if operation == Operation::Move && (FullPath::is_full(from) || FullPath::is_full(to)) {
+        omissions::sort_for_removal(client, &folder, &mut pairs, |(from, _)| from).await;
     }
     relocate_all(client, &pairs, operation).await.map_err(
         |BulkError { item: (from, _), error, succeeded }| {

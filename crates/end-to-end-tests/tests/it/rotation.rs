@@ -5,6 +5,7 @@ mod as_layer;
 mod concurrent;
 mod exposure;
 mod failover;
+mod login_secret;
 mod mysql_target;
 mod policies;
 

@@ -10,6 +10,7 @@ use hyperion_vault_app::state::replica::request;
 use hyperion_vault_core::name::{Author, SecretName};
 use hyperion_vault_core::policy::Operation;
 use hyperion_vault_core::secret::Secret;
+use hyperion_vault_core::target::removal_order;
 use hyperion_vault_pipeline::Call;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -32,6 +33,7 @@ const CHANGED: &str = "Nothing was changed, because the folder’s contents are 
 struct Folder {
     path: String,
     secrets: Vec<Secret>,
+    /// The secrets outside the folder whose rotation logs in with one inside it.
     dependents: Vec<String>,
     layer_warning: Option<String>,
 }
@@ -73,7 +75,6 @@ pub(crate) async fn relocate(ui: &WebUi, call: &mut Call) -> HandlerResult {
             return folder.show_remainder(ui, &user, page.to, (done, failure), call);
         }
     }
-    folder.drop_repeated_warnings();
     let address = secret_url(target.mount(), &target.name);
     ui.redirect_with_notice(call, &Notice::new(NoticeKind::Moved, to), &address)
 }
@@ -81,11 +82,16 @@ pub(crate) async fn relocate(ui: &WebUi, call: &mut Call) -> HandlerResult {
 pub(crate) async fn delete(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
-    let folder = Folder::load(ui, &user, call).await?;
+    let mut folder = Folder::load(ui, &user, call).await?;
     let page = folder.page(ui, &user, None, call);
     if let Some(problem) = rejection(&page, form.text("seen")) {
         return show_problem(page, problem, call);
     }
+    // The form has named the rotations that lose their login.
+    if !folder.dependents.is_empty() {
+        request::insist();
+    }
+    folder.sort_for_deletion();
     call.audit.detail("recoverable");
     for (done, secret) in folder.secrets.iter().enumerate() {
         call.audit.set_name(secret.name.as_str());
@@ -98,7 +104,6 @@ pub(crate) async fn delete(ui: &WebUi, call: &mut Call) -> HandlerResult {
             return folder.show_remainder(ui, &user, None, (done, error.into()), call);
         }
     }
-    folder.drop_repeated_warnings();
     let address = secret_url(call.mount().path(), &format!("{}/", folder.path)) + "?show=deleted";
     ui.redirect_with_notice(call, &Notice::new(NoticeKind::Deleted, &folder.path), &address)
 }
@@ -114,6 +119,10 @@ pub(super) fn may_change(ui: &WebUi, user: &User, secret: &Secret, is_move: bool
 /// Whether a folder with this many secrets can be changed in one request.
 pub(super) fn is_within_limit(secrets: usize) -> bool {
     (1..=FOLDER_SECRETS_MAX).contains(&secrets)
+}
+
+fn login_of(secret: &Secret) -> Option<&SecretName> {
+    secret.target.as_ref()?.login_secret.as_ref()
 }
 
 fn rejection(page: &FolderChange, seen: &str) -> Option<Problem> {
@@ -134,9 +143,8 @@ impl Folder {
         let path = call.parameter.clone();
         let mut secrets = ui.list_visible(user, "").await?;
         let is_inside = |name: &SecretName| !path.is_empty() && relative_name(name.as_str(), &path).is_some();
-        let is_dependent = |secret: &&Secret| {
-            secret.target.as_ref().and_then(|target| target.login_secret.as_ref()).is_some_and(is_inside)
-        };
+        let is_dependent =
+            |secret: &&Secret| !is_inside(&secret.name) && login_of(secret).is_some_and(is_inside);
         let dependents = secrets.iter().filter(is_dependent).take(LIST_SECRETS_MAX);
         let dependents = dependents.map(|secret| secret.name.to_string()).collect();
         secrets.retain(|secret| is_inside(&secret.name));
@@ -148,11 +156,14 @@ impl Folder {
         Ok(Folder { path, secrets, dependents, layer_warning })
     }
 
-    /// The form has already named the rotations that lose their login.
-    fn drop_repeated_warnings(&self) {
-        if !self.dependents.is_empty() {
-            drop(request::take_notices());
-        }
+    /// Puts each login after the secrets that need it.
+    fn sort_for_deletion(&mut self) {
+        let logins = self
+            .secrets
+            .iter()
+            .filter_map(|secret| Some((secret.name.to_string(), login_of(secret)?.to_string())));
+        let logins = logins.collect();
+        self.secrets.sort_by_cached_key(|secret| removal_order(secret.name.as_str(), &logins, |_| true));
     }
 
     fn page(&self, ui: &WebUi, user: &User, to: Option<Field>, call: &Call) -> FolderChange {
@@ -208,9 +219,11 @@ impl Folder {
     /// Returns the secret's name in the folder `to`, or the reason why it cannot be moved there.
     fn destination(&self, ui: &WebUi, secret: &Secret, to: &Location) -> Result<SecretName, String> {
         let name = to.secret(self.relative_name(secret)).map_err(|error| sentence(&error.to_string()))?;
-        let has_login_secret = secret.target.as_ref().is_some_and(|target| target.login_secret.is_some());
-        if has_login_secret && name.mount() != secret.name.mount() {
-            return Err(format!("The secret {} must stay in the mount of its login secret.", secret.name));
+        if name.mount() != secret.name.mount()
+            && let Some(rotated) =
+                login_of(secret).map(|_| secret.name.as_str()).or(self.dependents.first().map(String::as_str))
+        {
+            return Err(format!("The secret {rotated} must stay in the mount of its login secret."));
         }
         if !to.user.may(Operation::Create, &name) {
             return Err(format!("You do not have permission to create {name}."));

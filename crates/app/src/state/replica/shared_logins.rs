@@ -70,13 +70,6 @@ impl Replica {
             ShellCommand::new("project share").arg(argument(view, name)?).option("--withdraw", &receivers);
         Ok(Some((receivers, command)))
     }
-
-    /// Counts the environments that have `secret` as a layer.
-    pub(crate) fn environments_with_login(&self, view: &View, secret: &Secret) -> Result<usize, AppError> {
-        let Some(grants) = self.grants.get() else { return Ok(0) };
-        let projects = grants.projects(view)?;
-        Ok(projects.iter().flat_map(|project| project.environments_with_login(&secret.name)).count())
-    }
 }
 
 /// Names a secret in a printed command.

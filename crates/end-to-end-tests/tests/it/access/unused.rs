@@ -1,4 +1,4 @@
-//! What counts as a use of a secret or a login, and the warnings about deleting what rotations need.
+//! What counts as a use of a secret or a login, and the warning in the web UI about deleting what rotations need.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -21,7 +21,7 @@ pub(crate) async fn last_use(vault: &Vault, id: &str) -> Option<Value> {
 async fn the_login_of_a_rotation_is_in_use() {
     let vault = Vault::start(&[("VAULT_ROTATION_ENABLED", "false")]);
     let login = json!({"name": "root", "kind": "manual", "username": "root", "password": "p"});
-    post(&vault, "secrets", login.clone()).await;
+    post(&vault, "secrets", login).await;
     let rotated = json!({
         "name": "shop-db", "kind": "automatic", "username": "app", "password": "p", "rotation_interval_secs": 86_400,
         "target": {"type": "postgres", "hosts": ["127.0.0.1:1"], "login_secret": "root"},
@@ -32,23 +32,10 @@ async fn the_login_of_a_rotation_is_in_use() {
     assert_eq!(item["state"], "used");
     assert_eq!(texts(&item["readers"], "/name"), ["rotation of shop-db"]);
 
-    expect_code(&run(&vault, &["secret", "delete", "root"]), 1, "shop-db logs in with root");
-    expect_code(&run(&vault, &["secret", "delete", "/secret/root"]), 1, "logs in with /secret/root");
     let admin = Caller::sign_in(&vault, ADMIN).await;
     let page = admin.expect("POST /ui/secrets/root do=delete", 409).await;
     assert!(page.contains("shop-db") && page.contains("Delete anyway"), "{page}");
     admin.expect("POST /ui/secrets/root do=delete&confirmed=yes", 303).await;
-    for request in [
-        "DELETE /v1/secrets/root",
-        r#"POST /v1/secrets/root/move {"to": "moved"}"#,
-        "DELETE /v1/secret/data/root",
-    ] {
-        post(&vault, "secrets", login.clone()).await;
-        let response = admin.build(request).send().await.unwrap();
-        let notice = response.headers()["x-vault-notice"].to_str().unwrap();
-        assert!(notice.starts_with("root was the login_secret of 1 rotation target;"), "{notice}");
-    }
-    assert_eq!(last_use(&vault, "/secret/moved").await, Some(Value::Null));
 }
 
 /// Regression test: one search for a key made every secret look used.

@@ -62,6 +62,9 @@ pub(super) async fn delete(
             return confirm_deletion(ui, user, &secret, &rotated, layer_warning, call);
         }
     }
+    if is_confirmed {
+        request::insist();
+    }
     let id = secret.id;
     let author = Author::parse(user.name()).ok();
     let expected = expected_version(form);
