@@ -1,5 +1,6 @@
 //! A cluster that runs the binary of an earlier release is upgraded one node at a time, under write load.
 
+mod environments;
 mod other_cli;
 
 use std::time::Duration;
