@@ -15,6 +15,9 @@ use crate::material::JsonText;
 /// The most changes in one page of history.
 pub const HISTORY_PAGE_MAX: usize = 100;
 
+/// The response to a check has this header if other environments inherit the change. It is a sentence that names them.
+pub const REACHES_HEADER: &str = "x-vault-reaches";
+
 /// A variable's value, as JSON of any type. It is wiped on drop.
 pub struct VariableValue(JsonText);
 
@@ -186,7 +189,8 @@ pub struct ProvidedSources {
 pub struct UndoRequest {
     pub map: Option<String>,
     pub project: Option<String>,
-    /// The ID of a change anywhere in the project. Defaults to the last change of the map or project.
+    /// The ID of a change anywhere in the project. Defaults to the last change of the map or project that is not undone
+    /// yet, and is no undo itself.
     pub change: Option<String>,
     /// Stored unencrypted.
     pub reason: Option<String>,
@@ -207,6 +211,9 @@ pub struct ChangePlan {
     pub maps: Vec<PlannedMap>,
     /// With `allow_broken`, a sentence for each environment that cannot start.
     pub broken: Vec<String>,
+    /// The environments and previews that inherit a changed map, as far as the token may see them. A note counts the others.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reaches: Vec<String>,
     pub notes: Vec<String>,
 }
 
@@ -219,6 +226,26 @@ pub struct PlannedMap {
     pub variables: Vec<ChangedVariable>,
     /// The variables whose references followed a rename.
     pub followed: Vec<String>,
+    /// Set in the undo of a change of layers, which writes no version.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub layers: Vec<ChangedLayer>,
+}
+
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Serialize, Deserialize)]
+pub struct ChangedLayer {
+    pub layer: String,
+    pub change: LayerChangeKind,
+}
+
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum LayerChangeKind {
+    Added,
+    Removed,
+    /// It has another place in the order of the layers.
+    Moved,
 }
 
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -294,4 +321,8 @@ pub struct RecordedMap {
     /// The nearest earlier version that can be read, or 0 for the first. If `null`, the variables are unknown.
     pub compared_with: Option<u64>,
     pub variables: Vec<ChangedVariable>,
+    /// Set for a change of layers. It wrote no version, so `version` and `compared_with` are the one that was current.
+    /// `variables` are then those that the environment gained, lost or took from another source, always without values.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub layers: Vec<ChangedLayer>,
 }

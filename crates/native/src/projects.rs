@@ -133,8 +133,17 @@ pub(crate) async fn change_layers(projects: &Projects, call: &mut Call) -> Handl
         allow_broken,
         dry_run,
     } = request;
-    let change =
-        LayersChange { environments, add, prefixes, remove, login, share_with, withdraw_from, allow_broken };
+    let change = LayersChange {
+        environments,
+        add,
+        prefixes,
+        remove,
+        login,
+        share_with,
+        withdraw_from,
+        undo: None,
+        allow_broken,
+    };
     apply(projects, &permit, Change::Layers(change), dry_run, call).await
 }
 

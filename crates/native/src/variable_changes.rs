@@ -1,11 +1,11 @@
 //! Handlers for changes of variables, their history and their undoing.
 
-use axum::http::StatusCode;
+use axum::http::{HeaderValue, StatusCode};
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_api::variable_changes::{
-    ChangeHistory, ChangePlan, ChangeRequest, ChangedVariable, EditOperation, HISTORY_PAGE_MAX, PlannedMap,
-    ProvidedSources, RecordedChange, RecordedMap, UndoRequest, VariableChangeKind, VariableEdit,
-    VariableValue, to_wiped_json,
+    ChangeHistory, ChangePlan, ChangeRequest, ChangedLayer, ChangedVariable, EditOperation, HISTORY_PAGE_MAX,
+    LayerChangeKind, PlannedMap, ProvidedSources, REACHES_HEADER, RecordedChange, RecordedMap, UndoRequest,
+    VariableChangeKind, VariableEdit, VariableValue, to_wiped_json,
 };
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::SecretMounts;
@@ -16,8 +16,8 @@ use hyperion_vault_pipeline::query::{parse_flag, parse_limit};
 use hyperion_vault_pipeline::{Call, respond};
 use hyperion_vault_projects::Projects;
 use hyperion_vault_projects::variables::{
-    ChangeFailure, ChangeKind, Edit, EditKind, HistoryQuery, ListedChange, Options, Plan, ProjectFile, Scope,
-    Value, VariableChange, Variables,
+    ChangeFailure, ChangeKind, Edit, EditKind, HistoryQuery, LayerEdit, LayerEditKind, ListedChange, Options,
+    Plan, ProjectFile, Scope, Value, VariableChange, Variables,
 };
 
 use crate::HandlerResult;
@@ -53,7 +53,14 @@ pub(crate) async fn check(projects: &Projects, call: &mut Call) -> HandlerResult
             Err(AppError::from(ChangeFailure::Refused(plan)).into())
         }
         Err(ChangeFailure::Failed(error)) => Err(error.into()),
-        Ok(_) | Err(ChangeFailure::Refused(_)) => Ok(respond::no_content()),
+        Ok(_) | Err(ChangeFailure::Refused(_)) => {
+            let mut response = respond::no_content();
+            if let Some(sentence) = variables(projects, call).reached_by(&caller, &edits)?.sentence() {
+                let sentence = HeaderValue::try_from(sentence.into_bytes()).map_err(AppError::internal)?;
+                response.headers_mut().insert(REACHES_HEADER, sentence);
+            }
+            Ok(response)
+        }
     }
 }
 
@@ -167,12 +174,14 @@ fn describe_plan(plan: Plan) -> ChangePlan {
         version: planned.version.number().get(),
         variables: planned.variables.into_iter().map(describe_variable).collect(),
         followed: planned.followed,
+        layers: planned.layers.iter().map(describe_layer).collect(),
     });
     ChangePlan {
         id: plan.id.map(|id| id.to_string()),
         undoes: plan.undoes.map(|id| id.to_string()),
         maps: maps.collect(),
         broken: plan.broken.iter().map(ToString::to_string).collect(),
+        reaches: plan.reached.names.iter().map(ToString::to_string).collect(),
         notes: plan.notes,
     }
 }
@@ -184,6 +193,7 @@ fn describe_change(change: ListedChange) -> RecordedChange {
         is_layer: listed.is_layer,
         compared_with: listed.compared_with.map(VersionNumber::get),
         variables: listed.variables.into_iter().map(describe_variable).collect(),
+        layers: listed.layers.iter().map(describe_layer).collect(),
     });
     RecordedChange {
         id: change.id.to_string(),
@@ -194,6 +204,15 @@ fn describe_change(change: ListedChange) -> RecordedChange {
         maps: maps.collect(),
         other_maps: change.other_maps,
     }
+}
+
+fn describe_layer(edit: &LayerEdit) -> ChangedLayer {
+    let change = match edit.kind {
+        LayerEditKind::Added => LayerChangeKind::Added,
+        LayerEditKind::Removed => LayerChangeKind::Removed,
+        LayerEditKind::Moved => LayerChangeKind::Moved,
+    };
+    ChangedLayer { layer: edit.layer.to_string(), change }
 }
 
 fn describe_variable(variable: VariableChange) -> ChangedVariable {

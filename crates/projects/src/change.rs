@@ -77,10 +77,12 @@ impl Projects {
             Change::Owners(_) | Change::Settings(_) | Change::RequestRule(_) => Holders::default(),
             _ => Holders::scan(&self.replica, &self.grants).await?,
         };
+        let author = audit.author();
         let plan_from = |view: &View, is_reported: bool| {
             let plan = Plan::default();
             Planner { projects: self, view, permit, holders: &holders, is_dry_run, is_reported, plan }
                 .run(change)
+                .and_then(|plan| self.record_layer_changes(view, plan, change, author.as_ref()))
                 .and_then(|plan| check_confirmed(plan, mode))
         };
         let first = self

@@ -50,7 +50,7 @@ impl Planner<'_, '_> {
     }
 }
 
-fn stored_project(command: &Command) -> Option<&Project> {
+pub(crate) fn stored_project(command: &Command) -> Option<&Project> {
     let Command::PutClusterSetting(put) = command else { return None };
     let ClusterSetting::Project(project) = &put.setting else { return None };
     Some(project)

@@ -12,6 +12,7 @@ pub mod credentials;
 mod delete;
 mod folder;
 pub mod holders;
+mod layer_history;
 mod layer_notes;
 mod layers;
 mod model;
@@ -61,6 +62,7 @@ pub use advice::NOT_REQUESTABLE;
 pub use advice::{Advice, project_argument};
 pub use delete::remember::Undeletable;
 pub use folder::{Child, unadopted};
+pub use layer_history::LayersUndo;
 pub use model::{
     Change, ChangeReport, EnvironmentOfSecret, EnvironmentSummary, LayerSummary, LayersChange, Mode,
     NewEnvironment, OwnerSummary, OwnersChange, ProjectSummary, PutProject, SettingsChange,

@@ -112,6 +112,8 @@ pub struct LayersChange {
     /// The projects that may use the environments as layers. They must be in the same mount.
     pub share_with: Vec<String>,
     pub withdraw_from: Vec<String>,
+    /// Set for an undo, whose environments each get their own layers. The lists above then cover all of them.
+    pub undo: Option<super::LayersUndo>,
     /// Whether to make the change even if it stops an environment from starting.
     pub allow_broken: bool,
 }

@@ -23,7 +23,7 @@ use sha2::{Digest, Sha256};
 use super::folder::{self, SECRETS_MAX};
 use super::holders::Holders;
 use super::previews::update_previews;
-use super::{Change, Projects, invalid_name, project_argument, row_name};
+use super::{Change, LayersChange, Projects, invalid_name, project_argument, row_name};
 
 #[derive(Default)]
 pub(super) struct Plan<'c> {
@@ -104,6 +104,9 @@ impl<'a, 'c> Planner<'a, 'c> {
                 Some(self.undelete(before.clone(), environment, *allow_broken)?)
             }
             Change::Owners(change) => Some(self.change_owners(existing()?, change)?),
+            Change::Layers(LayersChange { undo: Some(undo), .. }) => {
+                Some(self.undo_layers(existing()?, undo)?)
+            }
             Change::Layers(change) => Some(self.change_layers(existing()?, change)?),
             Change::Settings(change) => Some(self.change_settings(existing()?, change)),
             Change::RequestRule(change) => Some(self.change_request_rule(existing()?, change)?),

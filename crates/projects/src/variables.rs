@@ -8,8 +8,11 @@ mod check;
 mod commit;
 mod draft;
 mod edits;
+mod former_names;
 mod history;
+mod layer_changes;
 mod model;
+mod reached;
 mod timeline;
 mod undo;
 mod versions;
@@ -92,7 +95,8 @@ impl<'a> Variables<'a> {
         Box::pin(self.carry_out(caller, &first, Request::Edits(edits), options, audit)).await
     }
 
-    /// Takes back a change, or the last one in `scope`, in all of its maps. The plan is empty if that is done already.
+    /// Takes back a change in all of its maps. Without `id`, that is the last one in `scope` which is not undone yet, and
+    /// is no undo itself. The plan is empty if the change is already undone.
     pub async fn undo(
         &self,
         caller: &Principal,
@@ -105,6 +109,9 @@ impl<'a> Variables<'a> {
         self.catch_up().await?;
         let found = self.find_change(caller, scope, id, audit)?;
         found.first.name_in(audit);
+        if found.is_of_layers {
+            return Ok(Box::pin(self.undo_layers(&found.first, found.id, options, audit)).await?);
+        }
         Box::pin(self.carry_out(caller, &found.first, Request::Undo(&found), options, audit)).await
     }
 
@@ -133,6 +140,7 @@ impl<'a> Variables<'a> {
                 Request::Undo(found) => Box::pin(draft.undo(found)).await?,
             }
             Box::pin(draft.check()).await?;
+            self.add_reached(&view, &first.caller, &mut draft.plan)?;
             if !draft.plan.objections.is_empty() || !(draft.plan.broken.is_empty() || options.allow_broken) {
                 return Err(ChangeFailure::Refused(Box::new(draft.plan)));
             }

@@ -5,7 +5,8 @@ use serde::Serialize;
 
 use super::{ApiRequest, Client, ClientError, Path, path, read_json};
 use crate::variable_changes::{
-    ChangeHistory, ChangePlan, ChangeRequest, EditOperation, HistoryParameters, UndoRequest, to_wiped_json,
+    ChangeHistory, ChangePlan, ChangeRequest, EditOperation, HistoryParameters, REACHES_HEADER, UndoRequest,
+    to_wiped_json,
 };
 
 const CHANGES: &str = "/v1/batch/changes";
@@ -20,14 +21,16 @@ impl Client {
     }
 
     /// `POST /v1/batch/changes/check`. Fails if the token may not make the change, or the change would stop an environment
-    /// from starting. It spends no use of the token.
-    pub async fn check_change(&self, request: &ChangeRequest) -> Result<(), ClientError> {
-        self.execute(post("/check", request)?.repeatable_if(true)).await.map(drop)
+    /// from starting. It spends no use of the token. Returns the sentence that names what else the change reaches.
+    pub async fn check_change(&self, request: &ChangeRequest) -> Result<Option<String>, ClientError> {
+        let response = self.execute(post("/check", request)?.repeatable_if(true)).await?;
+        let sentence = response.headers().get(REACHES_HEADER);
+        Ok(sentence.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned()))
     }
 
     /// `POST /v1/batch/changes/undo`.
     pub async fn undo_change(&self, request: &UndoRequest) -> Result<ChangePlan, ClientError> {
-        // Without an ID, a second attempt would undo the first.
+        // Without an ID, a second attempt would undo one more change.
         let is_repeatable = request.dry_run || request.change.is_some();
         read_json(self.execute(post("/undo", request)?.repeatable_if(is_repeatable)).await?).await
     }

@@ -88,13 +88,21 @@ impl Secrets {
     }
 }
 
-/// Rejects the rollback of a key that would change nothing, which is probably a mistyped name or version.
-pub(super) fn check_differs(
+/// Rejects the rollback of a key that would remove it, because it may have had another name in that version. With
+/// `must_differ`, also rejects one that would change nothing, which is probably a mistyped name or version.
+pub(super) fn check_rollback(
     current: &SecretPayload,
     earlier: &SecretPayload,
     key: &str,
+    must_differ: bool,
 ) -> Result<(), AppError> {
     match (VariableMap::parse(current)?.get(key), VariableMap::parse(earlier)?.get(key)) {
+        (Some(_), None) => Err(AppError::Conflict(
+            "that version has no such key, so nothing was changed; if the key was renamed since, use `env rollback`, \
+             and to remove it, use `secret put --remove-field`"
+                .to_owned(),
+        )),
+        _ if !must_differ => Ok(()),
         (None, None) => Err(AppError::NotFound("neither that version nor the current one has this key")),
         (now, then) if now == then => {
             Err(AppError::Conflict("the key already has the value of that version".to_owned()))

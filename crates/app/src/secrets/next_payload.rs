@@ -6,7 +6,7 @@ use hyperion_vault_core::state::table::versions;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::{Plaintext, SecretPayload};
 
-use super::key_history::check_differs;
+use super::key_history::check_rollback;
 use super::{KeyChanges, NO_SUCH_VERSION, NewSecretValue, SecretMap, Secrets};
 use crate::error::AppError;
 use crate::ports::View;
@@ -112,9 +112,7 @@ impl Secrets {
             ValueSource::EarlierKey { number, key, must_differ } => {
                 let current = self.open_current(view, secret.clone()).await?.payload;
                 let earlier = self.open_retained(view, secret, *number).await?;
-                if *must_differ {
-                    check_differs(&current, &earlier, key)?;
-                }
+                check_rollback(&current, &earlier, key, *must_differ)?;
                 let (SecretPayload::Map(current), SecretPayload::Map(earlier)) = (&current, &earlier) else {
                     return Err(AppError::internal("cannot roll back a key of a value that is not a map"));
                 };

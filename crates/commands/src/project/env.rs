@@ -11,6 +11,7 @@ mod layers;
 mod lifecycle;
 mod personal;
 mod push;
+mod reach;
 mod read;
 mod scan;
 mod undo;

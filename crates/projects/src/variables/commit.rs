@@ -67,9 +67,7 @@ impl Draft<'_> {
         let mut steps =
             projects.secrets.seal_maps(InternalCall, self.view, &sealing, author.as_ref()).await?;
         steps.extend(dates);
-        let mut id = [0; 8];
-        projects.entropy.fill(&mut id);
-        let id = ChangeId::from_bytes(id);
+        let id = projects.new_change_id();
         let command = marked_batch(steps, self.marks(&maps, id))?;
         let records = maps.iter().flat_map(|map| self.records(map, audit)).collect();
         match self.propose(command, records, audit).await {

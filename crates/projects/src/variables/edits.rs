@@ -290,6 +290,11 @@ impl Draft<'_> {
                 None => Effect::Missing,
             });
         };
+        if let Some(variable) = variable.filter(|_| version.is_some())
+            && let Some(effect) = self.restore_renamed(&stored, variable, number, &earlier).await?
+        {
+            return Ok(effect);
+        }
         if !is_in(&latest) && !is_in(&earlier) {
             return Ok(Effect::Missing);
         }
@@ -310,6 +315,41 @@ impl Draft<'_> {
         keys.retain(|key| map.put(key, earlier.get(key).cloned()));
         map.has_restored |= !keys.is_empty();
         Ok(Effect::Changed(keys))
+    }
+
+    /// Restores a variable that `earlier`, which is version `number`, has under another name. One that it lacks is refused,
+    /// because a rename through another API leaves no trace. Returns `None` if neither is the case.
+    async fn restore_renamed(
+        &mut self,
+        stored: &StoredMap,
+        variable: &str,
+        number: VersionNumber,
+        earlier: &VariableMap,
+    ) -> Result<Option<Effect>, AppError> {
+        let is_exact = self.options.has_exact_keys;
+        let former = self.versions.former_name(stored, variable, number).await?;
+        let former = former.and_then(|key| Some((earlier.get(&key)?.clone(), key)));
+        let version = format!("version {} of {}", number.get(), stored.secret.name);
+        let map = self.map(&stored.secret.name)?;
+        let key = map.keys_of(variable, is_exact).into_iter().next();
+        Ok(match (former, find(earlier, variable, is_exact)) {
+            (Some((value, _)), None) => {
+                let mut keys = vec![key.unwrap_or_else(|| variable.to_owned())];
+                keys.retain(|key| map.put(key, Some(value.clone())));
+                map.has_restored |= !keys.is_empty();
+                Some(Effect::Changed(keys))
+            }
+            (Some((_, former)), Some(_)) => Some(Effect::Invalid(format!(
+                "{version} has both {variable} and {former}, which was renamed to {variable} since; take the rename back \
+                 first, with `env undo` or `env mv`"
+            ))),
+            (None, None) => key.map(|_| {
+                Effect::Invalid(format!(
+                    "{version} has no variable {variable}; to remove it, use `env unset`"
+                ))
+            }),
+            (None, Some(_)) => None,
+        })
     }
 
     /// If the version after `number` gave the variable its name, a rollback would leave its value under neither name.

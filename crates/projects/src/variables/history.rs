@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures::future::try_join_all;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::state::replica::request;
+use hyperion_vault_app::ports::View;
 use hyperion_vault_audit::{Action, AuditContext, Completion, Outcome};
 use hyperion_vault_core::history::VersionMetadata;
 use hyperion_vault_core::limits::VALUE_BYTES_MAX;
@@ -12,7 +12,8 @@ use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::secret::VersionNumber;
 
 use super::draft::variable_of;
-use super::timeline::{Change, ScopeMap, changes};
+use super::layer_changes::LayerDifference;
+use super::timeline::{Change, Disclosure, Part, ScopeMap, changes};
 use super::versions::{Renames, StoredMap, Versions, compare, previous, renames_of};
 use super::{ChangeKind, HistoryPage, HistoryQuery, ListedChange, ListedMap, VariableChange, Variables};
 
@@ -21,6 +22,15 @@ pub const HISTORY_PAGE_MAX: usize = 100;
 const PAGE_BYTES: u64 = 4 * VALUE_BYTES_MAX as u64;
 /// A search for one variable ends its page after this many changes.
 const SEARCHED_MAX: usize = 500;
+
+/// A part of a change, with what is needed to list its variables.
+enum Comparison<'m> {
+    Version(&'m VersionMetadata),
+    /// With the version of the map at that time.
+    Layers(LayerDifference, VersionNumber),
+}
+
+type Parts<'m> = Vec<(&'m ScopeMap, Comparison<'m>)>;
 
 impl Variables<'_> {
     /// Each version whose values are shown gets the audit record of a read.
@@ -31,7 +41,8 @@ impl Variables<'_> {
         audit: &mut AuditContext,
     ) -> Result<HistoryPage, AppError> {
         let view = self.projects.replica.view();
-        let maps = self.maps_of(&view, caller, &query.scope, audit)?;
+        let wanted = if query.shows_values { Disclosure::Values } else { Disclosure::Names };
+        let maps = self.maps_of(&view, caller, &query.scope, wanted, audit)?;
         let all = following(&maps, query)?;
         let limit = query.limit.clamp(1, HISTORY_PAGE_MAX);
         let mut versions = Versions::new(&self.projects.secrets, &view);
@@ -41,9 +52,11 @@ impl Variables<'_> {
         while !rest.is_empty() && listed.len() < limit && versions.bytes < PAGE_BYTES {
             let chunk;
             (chunk, rest) = rest.split_at(chunk_length(rest, limit - listed.len()));
-            load(&mut versions, chunk, query).await?;
-            listed.extend(chunk.iter().filter_map(|change| describe(change, &versions, query)));
-            last = chunk.last().map(|change| change.id);
+            let comparisons = self.comparisons(&view, chunk)?;
+            load(&mut versions, &comparisons, query).await?;
+            let described = chunk.iter().zip(&comparisons);
+            listed.extend(described.filter_map(|(change, parts)| describe(change, parts, &versions, query)));
+            last = chunk.last().map(|change| change.header.id);
             if all.len() - rest.len() >= SEARCHED_MAX {
                 break;
             }
@@ -51,13 +64,29 @@ impl Variables<'_> {
         record_reads(&maps, &listed, audit).await?;
         Ok(HistoryPage { changes: listed, next: last.filter(|_| !rest.is_empty()) })
     }
+
+    /// Returns the parts of each change.
+    fn comparisons<'m>(&self, view: &View, changes: &[Change<'m>]) -> Result<Vec<Parts<'m>>, AppError> {
+        let compare = |change: &Change<'m>| {
+            let parts = change.parts.iter().map(|&(map, part)| match part {
+                Part::Version(version) => Ok((map, Comparison::Version(version))),
+                Part::Layers(project, changed) => {
+                    let difference =
+                        self.layer_difference(view, &map.at, project, changed, change.header.at)?;
+                    Ok((map, Comparison::Layers(difference, changed.version)))
+                }
+            });
+            parts.collect()
+        };
+        changes.iter().map(compare).collect()
+    }
 }
 
 /// Returns more of the changes after the cursor than a page can take.
 fn following<'m>(maps: &'m [ScopeMap], query: &HistoryQuery) -> Result<Vec<Change<'m>>, AppError> {
     let mut all = changes(maps);
     if let Some(cursor) = query.before
-        && !all.any(|change| change.id == cursor)
+        && !all.any(|change| change.header.id == cursor)
     {
         return Err(AppError::Invalid(format!(
             "the history has no change {cursor}; start at its first page"
@@ -70,7 +99,11 @@ fn following<'m>(maps: &'m [ScopeMap], query: &HistoryQuery) -> Result<Vec<Chang
 fn chunk_length(changes: &[Change<'_>], wanted: usize) -> usize {
     let mut bytes = 0;
     let fitting = changes.iter().take(wanted).take_while(|change| {
-        bytes += change.parts.iter().map(|(_, version)| 2 * version.ciphertext_bytes).sum::<u64>();
+        for (_, part) in &change.parts {
+            if let Part::Version(version) = part {
+                bytes += 2 * version.ciphertext_bytes;
+            }
+        }
         bytes <= PAGE_BYTES
     });
     fitting.count().max(1)
@@ -79,24 +112,33 @@ fn chunk_length(changes: &[Change<'_>], wanted: usize) -> usize {
 /// Who changed what, and why, is still listed while the KMS is unavailable.
 async fn load(
     versions: &mut Versions<'_>,
-    changes: &[Change<'_>],
+    changes: &[Parts<'_>],
     query: &HistoryQuery,
 ) -> Result<(), AppError> {
     let mut wanted = Vec::new();
-    for (map, version) in changes.iter().flat_map(|change| &change.parts) {
-        if let Some(earlier) = compared_with(&map.stored, version) {
-            wanted.extend([(&map.stored, earlier), (&map.stored, version.number)]);
+    let mut of_layers = Vec::new();
+    for (map, comparison) in changes.iter().flatten() {
+        match comparison {
+            Comparison::Version(version) => {
+                if let Some(earlier) = compared_with(&map.stored, version) {
+                    wanted.extend([(&map.stored, earlier), (&map.stored, version.number)]);
+                }
+            }
+            Comparison::Layers(difference, _) => of_layers.push(difference.wanted()),
         }
     }
-    match versions.load(&wanted).await {
-        Err(error @ (AppError::Unavailable { .. } | AppError::Misconfigured { .. }))
-            if query.variable.is_none() && !query.shows_values =>
-        {
-            request::notify(format!("some changed variables are not listed: {error}"));
-            Ok(())
+    for (position, wanted) in [wanted].into_iter().chain(of_layers).enumerate() {
+        // The sources of one environment can be larger than a page.
+        if position > 0 && versions.bytes >= PAGE_BYTES {
+            break;
         }
-        result => result,
+        if query.variable.is_some() || query.shows_values {
+            versions.load(&wanted).await?;
+        } else if !versions.load_if_possible(&wanted).await? {
+            break;
+        }
     }
+    Ok(())
 }
 
 fn compared_with(map: &StoredMap, version: &VersionMetadata) -> Option<VersionNumber> {
@@ -109,24 +151,45 @@ fn compared_with(map: &StoredMap, version: &VersionMetadata) -> Option<VersionNu
 }
 
 /// Returns `None` for a change that is not known to affect the query's variable.
-fn describe(change: &Change<'_>, versions: &Versions<'_>, query: &HistoryQuery) -> Option<ListedChange> {
-    let (_, first) = change.parts.first()?;
-    let mark = first.change.as_deref();
-    let all = change.parts.iter().map(|(map, version)| describe_part(map, version, versions, query));
+fn describe(
+    change: &Change<'_>,
+    parts: &Parts<'_>,
+    versions: &Versions<'_>,
+    query: &HistoryQuery,
+) -> Option<ListedChange> {
+    let all = parts.iter().map(|(map, comparison)| match comparison {
+        Comparison::Version(version) => describe_version(map, version, versions, query),
+        Comparison::Layers(difference, number) => describe_layers(map, difference, *number, versions, query),
+    });
     let maps = Vec::from_iter(all.filter(|map| query.variable.is_none() || !map.variables.is_empty()));
-    let written = mark.map_or(1, |mark| usize::try_from(mark.maps).unwrap_or_default());
+    let header = change.header;
     (!maps.is_empty()).then(|| ListedChange {
-        id: change.id,
-        at: first.created_at,
-        author: first.author.clone(),
-        reason: mark.and_then(|mark| mark.reason.clone()),
-        undoes: mark.and_then(|mark| mark.undoes),
-        other_maps: written.saturating_sub(maps.len()),
+        id: header.id,
+        at: header.at,
+        author: header.author.cloned(),
+        reason: header.reason.cloned(),
+        undoes: header.undoes,
+        other_maps: header.maps.saturating_sub(maps.len()),
         maps,
     })
 }
 
-fn describe_part(
+fn describe_layers(
+    map: &ScopeMap,
+    difference: &LayerDifference,
+    version: VersionNumber,
+    versions: &Versions<'_>,
+    query: &HistoryQuery,
+) -> ListedMap {
+    let known = difference.variables(versions);
+    let compared_with = known.is_some().then_some(version);
+    let mut variables = known.unwrap_or_default();
+    variables.retain(|variable| query.variable.as_ref().is_none_or(|wanted| concerns(variable, wanted)));
+    let layers = difference.edits.clone();
+    ListedMap { map: map.at.name.clone(), version, is_layer: map.is_layer, compared_with, variables, layers }
+}
+
+fn describe_version(
     map: &ScopeMap,
     version: &VersionMetadata,
     versions: &Versions<'_>,

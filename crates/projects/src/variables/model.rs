@@ -43,7 +43,8 @@ pub enum EditKind {
         /// The version of `from` that the author saw. The copy is refused if the variable has changed since.
         seen: Option<VersionNumber>,
     },
-    /// Makes one variable, or all, what they were in `version`, or else before their last change.
+    /// Makes one variable, or all, what they were in `version`, or else before their last change. With both `name` and
+    /// `version`, it follows renames and never removes the variable.
     Restore {
         name: Option<String>,
         version: Option<VersionNumber>,
@@ -83,7 +84,7 @@ pub struct Plan {
     pub unchanged: Vec<usize>,
     pub objections: Vec<Objection>,
     pub broken: Vec<BrokenEnvironment>,
-    /// What inherits the changed maps. `notes` has a sentence for each layer among them.
+    /// What inherits the changed maps. `notes` has a sentence that names them.
     pub reached: Reached,
     /// Effects that the author may not expect.
     pub notes: Vec<String>,

@@ -1,6 +1,7 @@
-//! Groups the versions of several maps into changes, without decrypting any.
+//! Groups the versions of several maps, and the changes of their layers, into changes. It decrypts no version.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
@@ -8,11 +9,13 @@ use hyperion_vault_app::secrets::resolved::Form;
 use hyperion_vault_app::state::scan::scan_secrets;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::history::VersionMetadata;
-use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::name::{Author, SecretName};
 use hyperion_vault_core::policy::{Operation, Principal};
+use hyperion_vault_core::project::{ChangedLayers, Project, RecordedLayerChange};
 use hyperion_vault_core::secret::{Secret, SecretFormat};
 use hyperion_vault_core::state::table::secrets;
-use hyperion_vault_core::variable_change::ChangeId;
+use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_core::variable_change::{ChangeId, Reason};
 
 use super::versions::StoredMap;
 use super::{Located, Scope, Variables};
@@ -27,12 +30,97 @@ pub(super) struct ScopeMap {
     pub(super) at: Located,
     pub(super) stored: StoredMap,
     pub(super) is_layer: bool,
+    /// `None` for a layer from outside the scope's projects.
+    pub(super) project: Option<Arc<Project>>,
+}
+
+/// What a caller wants to see of a history.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Disclosure {
+    Names,
+    Values,
 }
 
 pub(super) struct Change<'m> {
-    pub(super) id: ChangeId,
+    pub(super) header: Header<'m>,
     /// Never empty.
-    pub(super) parts: Vec<(&'m ScopeMap, &'m VersionMetadata)>,
+    pub(super) parts: Vec<(&'m ScopeMap, Part<'m>)>,
+}
+
+/// What the parts of a change have in common.
+#[derive(Clone, Copy)]
+pub(super) struct Header<'m> {
+    pub(super) id: ChangeId,
+    pub(super) at: Timestamp,
+    pub(super) author: Option<&'m Author>,
+    pub(super) reason: Option<&'m Reason>,
+    pub(super) undoes: Option<ChangeId>,
+    /// The number of maps that it changed.
+    pub(super) maps: usize,
+}
+
+/// What a change did to one map.
+#[derive(Clone, Copy)]
+pub(super) enum Part<'m> {
+    Version(&'m VersionMetadata),
+    Layers(&'m Project, &'m ChangedLayers),
+}
+
+impl<'m> Header<'m> {
+    fn of_version(secret: &Secret, version: &'m VersionMetadata) -> Header<'m> {
+        let mark = version.change.as_deref();
+        Header {
+            id: ChangeId::of(&secret.id, version),
+            at: version.created_at,
+            author: version.author.as_ref(),
+            reason: mark.and_then(|mark| mark.reason.as_ref()),
+            undoes: mark.and_then(|mark| mark.undoes),
+            maps: mark.map_or(1, |mark| usize::try_from(mark.maps).unwrap_or_default()),
+        }
+    }
+
+    fn of_layers(change: &'m RecordedLayerChange) -> Header<'m> {
+        Header {
+            id: change.id,
+            at: change.at,
+            author: change.author.as_ref(),
+            reason: change.reason.as_ref(),
+            undoes: change.undoes,
+            maps: change.environments.len(),
+        }
+    }
+}
+
+impl ScopeMap {
+    /// Oldest first.
+    fn parts(&self) -> Vec<(Header<'_>, Part<'_>)> {
+        let StoredMap { secret, history, .. } = &self.stored;
+        let versions = history.versions.iter();
+        let mut parts =
+            Vec::from_iter(versions.map(|it| (Header::of_version(secret, it), Part::Version(it))));
+        let Some(project) = self.project.as_deref() else { return parts };
+        let environment = project.environment_at(&secret.name).filter(|environment| {
+            // An environment lists the layers of its layers itself, but a preview has those of its environment.
+            project.path_of(&environment.name).is_ok_and(|path| path == secret.name)
+                && (!self.is_layer || environment.previews.is_some())
+        });
+        let id = environment.map(|environment| project.id_of(environment));
+        for change in project.layer_changes() {
+            let Some(changed) = change.environments.iter().find(|changed| Some(changed.of) == id) else {
+                continue;
+            };
+            let last_before = parts.iter().rposition(|(_, part)| match part {
+                // The numbers begin again if the map is replaced.
+                Part::Version(version) => {
+                    version.number <= changed.version && version.created_at <= change.at
+                }
+                Part::Layers(..) => true,
+            });
+            let part = (Header::of_layers(change), Part::Layers(project, changed));
+            parts.insert(last_before.map_or(0, |position| position + 1), part);
+        }
+        parts
+    }
 }
 
 /// Returns the maps below a folder, whoever may read them.
@@ -54,8 +142,27 @@ pub(super) fn maps_below(view: &View, folder: &SecretName) -> Result<Vec<Secret>
 }
 
 impl Variables<'_> {
-    pub(super) fn may_see_history(&self, map: &Located) -> bool {
-        self.may_read(&map.caller, &map.name) && map.caller.may(Operation::ReadMetadata, &map.name)
+    /// Whether the caller may see which variables of a map each change affected. An auditor may without reading it, unless
+    /// they can also write it: the history would tell them whether they had written the value that it had.
+    #[must_use]
+    pub fn may_see_names(&self, caller: &Principal, name: &SecretName) -> bool {
+        let may = |operation| caller.may(operation, name);
+        let is_auditor = (caller.acl.may_review() && !name.is_engine_key())
+            || (may(Operation::ReadSubkeys) && may(Operation::ReadMetadata));
+        let is_allowed = if may(Operation::Read) {
+            is_auditor || may(Operation::ReadMetadata)
+        } else {
+            is_auditor && !may(Operation::Edit)
+        };
+        self.is_read_address_allowed && is_allowed
+    }
+
+    pub(super) fn authorize_history(&self, map: &Located, wanted: Disclosure) -> Result<(), AppError> {
+        if wanted == Disclosure::Values || !self.may_see_names(&map.caller, &map.name) {
+            self.authorize_read(map)?;
+            map.caller.authorize(Operation::ReadMetadata, &map.name)?;
+        }
+        Ok(())
     }
 
     /// Returns the maps of a scope, after the layers that they inherit.
@@ -64,16 +171,18 @@ impl Variables<'_> {
         view: &View,
         caller: &Principal,
         scope: &Scope,
+        wanted: Disclosure,
         audit: &mut AuditContext,
     ) -> Result<Vec<ScopeMap>, AppError> {
         let now = self.projects.replica.now(view)?;
-        let own = self.own_maps(view, caller, scope, audit)?;
+        let own = self.own_maps(view, caller, scope, wanted, audit)?;
         let mut layers = BTreeMap::new();
-        let mut projects = BTreeSet::new();
+        let mut projects: Vec<Arc<Project>> = Vec::new();
         for map in own.values() {
-            let Some(project) = self.project_of(view, &map.name)?.filter(|it| projects.insert(it.id)) else {
+            if projects.iter().any(|project| project.contains(&map.name)) {
                 continue;
-            };
+            }
+            let Some(project) = self.project_of(view, &map.name)? else { continue };
             for stack in self.projects.stacks(view, &project)? {
                 let inherited = stack.sources.iter().filter(|source| {
                     own.contains_key(&stack.name)
@@ -82,16 +191,22 @@ impl Variables<'_> {
                 });
                 layers.extend(inherited.map(|source| (source.path.clone(), map.at(&source.path))));
             }
+            projects.push(Arc::new(project));
         }
+        let scope_map = |at: Located, stored, is_layer| {
+            let project = projects.iter().find(|project| project.contains(&at.name)).cloned();
+            ScopeMap { at, stored, is_layer, project }
+        };
         let mut maps = Vec::new();
-        for at in layers.into_values().filter(|layer| self.may_see_history(layer)) {
+        for at in layers.into_values().filter(|layer| self.authorize_history(layer, wanted).is_ok()) {
             if let Some(secret) = secrets::get(&**view, &at.name)?.filter(|it| it.format == SecretFormat::Map)
             {
-                maps.push(ScopeMap { stored: StoredMap::of(view, secret, now)?, at, is_layer: true });
+                maps.push(scope_map(at, StoredMap::of(view, secret, now)?, true));
             }
         }
         for at in own.into_values() {
-            maps.push(ScopeMap { stored: StoredMap::find(view, &at.name, now)?, at, is_layer: false });
+            let stored = StoredMap::find(view, &at.name, now)?;
+            maps.push(scope_map(at, stored, false));
         }
         Ok(maps)
     }
@@ -101,6 +216,7 @@ impl Variables<'_> {
         view: &View,
         caller: &Principal,
         scope: &Scope,
+        wanted: Disclosure,
         audit: &mut AuditContext,
     ) -> Result<BTreeMap<SecretName, Located>, AppError> {
         let mut maps = BTreeMap::new();
@@ -112,8 +228,7 @@ impl Variables<'_> {
                 for name in names {
                     let map = self.locate(caller, name)?;
                     map.name_in(audit);
-                    self.authorize_read(&map)?;
-                    map.caller.authorize(Operation::ReadMetadata, &map.name)?;
+                    self.authorize_history(&map, wanted)?;
                     maps.insert(map.name.clone(), map);
                 }
             }
@@ -121,7 +236,8 @@ impl Variables<'_> {
                 let folder = self.locate(caller, name)?;
                 folder.name_in(audit);
                 let all = maps_below(view, &folder.name)?.into_iter().map(|secret| folder.at(&secret.name));
-                maps.extend(all.filter(|map| self.may_see_history(map)).map(|map| (map.name.clone(), map)));
+                let visible = all.filter(|map| self.authorize_history(map, wanted).is_ok());
+                maps.extend(visible.map(|map| (map.name.clone(), map)));
                 if maps.is_empty() {
                     return Err(AppError::NO_SUCH_PROJECT);
                 }
@@ -133,14 +249,13 @@ impl Variables<'_> {
 
 /// Yields the changes, newest first. Times can be equal, so it merges the maps' histories instead of sorting them.
 pub(super) fn changes(maps: &[ScopeMap]) -> impl Iterator<Item = Change<'_>> + Send {
-    let mut unlisted: BTreeMap<ChangeId, Vec<_>> = BTreeMap::new();
+    let mut unlisted: BTreeMap<ChangeId, Change<'_>> = BTreeMap::new();
     let mut queues = Vec::new();
     for map in maps {
         let mut queue = Vec::new();
-        for version in &map.stored.history.versions {
-            let id = ChangeId::of(&map.stored.secret.id, version);
-            unlisted.entry(id).or_default().push((map, version));
-            queue.push((version.created_at, id));
+        for (header, part) in map.parts() {
+            unlisted.entry(header.id).or_insert(Change { header, parts: Vec::new() }).parts.push((map, part));
+            queue.push((header.at, header.id));
         }
         queues.push(queue);
     }
@@ -151,10 +266,11 @@ pub(super) fn changes(maps: &[ScopeMap]) -> impl Iterator<Item = Change<'_>> + S
         let heads = || queues.iter().filter_map(|queue| queue.last());
         let (newest, _) = heads().max()?;
         let is_newest_everywhere = |id: &ChangeId| {
-            heads().filter(|(_, head)| head == id).count() == unlisted.get(id).map_or(0, Vec::len)
+            heads().filter(|(_, head)| head == id).count()
+                == unlisted.get(id).map_or(0, |change| change.parts.len())
         };
         let id =
             heads().filter(|(at, _)| at == newest).map(|(_, id)| *id).max_by_key(is_newest_everywhere)?;
-        Some(Change { id, parts: unlisted.remove(&id)? })
+        unlisted.remove(&id)
     })
 }

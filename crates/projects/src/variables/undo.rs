@@ -1,6 +1,6 @@
 //! Finds a change, and applies its inverse to a draft.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hyperion_vault_app::error::AppError;
@@ -12,16 +12,19 @@ use hyperion_vault_core::state::table::secrets;
 use hyperion_vault_core::variable_change::ChangeId;
 
 use super::draft::Draft;
-use super::timeline::{changes, maps_below};
+use super::layer_changes::is_inherited;
+use super::timeline::{Change, Disclosure, Part, ScopeMap, changes, maps_below};
 use super::versions::{StoredMap, previous, renames_of};
 use super::{Located, Objection, ObjectionKind, Scope, Variables};
 
 /// The most deleted secrets among which a refusal looks for the missing part of a change.
 const DELETED_MAX: usize = 256;
+const UNKNOWN: AppError = AppError::NotFound("no such change in the history that you can see");
 const ONE_AT_A_TIME: &str = "to restore single variables, use `env rollback`";
 
 pub(super) struct FoundChange {
-    id: ChangeId,
+    pub(super) id: ChangeId,
+    pub(super) is_of_layers: bool,
     /// One of its maps, whose history the caller may see.
     pub(super) first: Located,
     /// Those of its maps that are in the request's scope.
@@ -36,50 +39,83 @@ impl Variables<'_> {
         id: Option<ChangeId>,
         audit: &mut AuditContext,
     ) -> Result<FoundChange, AppError> {
-        const UNKNOWN: AppError = AppError::NotFound("no such change in the history that you can see");
         let view = self.projects.replica.view();
-        let maps = self.maps_of(&view, caller, scope, audit)?;
-        let found = |first: &Located, id| {
+        let maps = self.maps_of(&view, caller, scope, Disclosure::Values, audit)?;
+        let id = id.map_or_else(|| last_change(&maps), Ok)?;
+        let found = |first: &Located, is_of_layers| {
             let in_scope = maps.iter().filter(|map| map.stored.version_of(id).is_some());
-            FoundChange {
-                id,
-                first: first.clone(),
-                in_scope: in_scope.map(|map| map.at.name.clone()).collect(),
-            }
-        };
-        let Some(id) = id else {
-            let last = changes(&maps).next().ok_or(UNKNOWN)?;
-            let (map, version) = last.parts.last().ok_or(UNKNOWN)?;
-            if map.is_layer {
-                return Err(AppError::Conflict(format!(
-                    "the last change came through the layer {}, which other environments may inherit too; to undo it \
-                     there, name it: `env undo {}`",
-                    map.at.name, last.id
-                )));
-            }
-            if version.number == VersionNumber::FIRST {
-                return Err(AppError::Conflict(format!(
-                    "the last change created {}, so its undo would remove every variable; to do that, name it: \
-                     `env undo {}`",
-                    map.at.name, last.id
-                )));
-            }
-            return Ok(found(&map.at, last.id));
+            let in_scope = in_scope.map(|map| map.at.name.clone()).collect();
+            FoundChange { id, is_of_layers, first: first.clone(), in_scope }
         };
         if let Some(map) = maps.iter().rfind(|map| map.stored.version_of(id).is_some()) {
-            return Ok(found(&map.at, id));
+            return Ok(found(&map.at, false));
+        }
+        let has_change =
+            |map: &&ScopeMap| map.project.iter().flat_map(|it| it.layer_changes()).any(|it| it.id == id);
+        if let Some(map) = maps.iter().rfind(has_change) {
+            return Ok(found(&map.at, true));
         }
         let own = &maps.last().ok_or(UNKNOWN)?.at;
         let project = self.project_of(&view, &own.name)?.ok_or(UNKNOWN)?;
         let now = self.projects.replica.now(&view)?;
         for secret in maps_below(&view, &project.folder)? {
             let map = own.at(&secret.name);
-            if self.may_see_history(&map) && StoredMap::of(&view, secret, now)?.version_of(id).is_some() {
-                return Ok(found(&map, id));
+            if self.authorize_history(&map, Disclosure::Values).is_ok()
+                && StoredMap::of(&view, secret, now)?.version_of(id).is_some()
+            {
+                return Ok(found(&map, false));
             }
         }
         Err(UNKNOWN)
     }
+}
+
+/// Returns the change that an undo without an ID takes back, or says why it needs one.
+fn last_change(maps: &[ScopeMap]) -> Result<ChangeId, AppError> {
+    let all = Vec::from_iter(changes(maps));
+    let Change { header, parts } = last_in_effect(&all).ok_or(UNKNOWN)?;
+    let (map, part) = parts.last().ok_or(UNKNOWN)?;
+    let name = &map.at.name;
+    let own = maps.last().and_then(|own| own.project.as_ref());
+    let dropped_until = own.and_then(|project| project.layer_history.as_ref()?.dropped_until);
+    let is_inherited =
+        |(_, part): &(_, Part<'_>)| matches!(part, Part::Layers(_, changed) if is_inherited(changed));
+    let cause = if map.is_layer {
+        format!(
+            "the last change came through the layer {name}, which other environments may inherit too; to undo it there"
+        )
+    } else if parts.iter().all(is_inherited) {
+        format!(
+            "the last change of {name} was one of the layers of a layer, which other environments may inherit too; to undo it there"
+        )
+    } else if matches!(part, Part::Version(version) if version.number == VersionNumber::FIRST) {
+        format!("the last change created {name}, so its undo would remove every variable; to do that")
+    } else if dropped_until.is_some_and(|time| header.at <= time) {
+        format!(
+            "the layers of {name} may have had a later change, which is no longer kept; to undo the last listed one"
+        )
+    } else {
+        return Ok(header.id);
+    };
+    Err(AppError::Conflict(format!("{cause}, name it: `env undo {}`", header.id)))
+}
+
+/// Returns the newest change that is neither an undo nor undone. The undo of an undo puts a change into effect again.
+fn last_in_effect<'c, 'm>(newest_first: &'c [Change<'m>]) -> Option<&'c Change<'m>> {
+    let undos = newest_first.iter().filter_map(|change| Some((change.header.id, change.header.undoes?)));
+    let undos = BTreeMap::from_iter(undos);
+    let mut is_undone = BTreeMap::new();
+    newest_first.iter().find(|change| {
+        let chain = std::iter::successors(Some(change.header.id), |id| undos.get(id).copied());
+        match chain.take(undos.len() + 1).enumerate().last() {
+            Some((0, id)) => is_undone.get(&id) != Some(&true),
+            Some((length, original)) => {
+                is_undone.entry(original).or_insert(length % 2 == 1);
+                false
+            }
+            None => false,
+        }
+    })
 }
 
 impl Draft<'_> {

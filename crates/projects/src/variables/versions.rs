@@ -7,6 +7,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::secrets::Secrets;
 use hyperion_vault_app::secrets::variable_map::VariableMap;
+use hyperion_vault_app::state::replica::request;
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::history::{History, VersionMetadata};
 use hyperion_vault_core::limits::VALUE_BYTES_MAX;
@@ -96,6 +97,20 @@ impl<'a> Versions<'a> {
         let maps = Box::pin(self.secrets.open_maps(InternalCall, self.view, &versions, bytes)).await?;
         self.opened.extend(missing.into_keys().zip(maps.into_iter().map(Arc::new)));
         Ok(())
+    }
+
+    /// Like [`Versions::load`], but only tells the client if the KMS is unavailable. Returns whether it was available.
+    pub(super) async fn load_if_possible(
+        &mut self,
+        wanted: &[(&StoredMap, VersionNumber)],
+    ) -> Result<bool, AppError> {
+        match self.load(wanted).await {
+            Err(error @ (AppError::Unavailable { .. } | AppError::Misconfigured { .. })) => {
+                request::notify(format!("some changed variables are not listed: {error}"));
+                Ok(false)
+            }
+            result => result.map(|()| true),
+        }
     }
 
     /// Returns a version that was loaded. Before its first version, a map was empty.

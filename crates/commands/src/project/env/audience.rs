@@ -3,41 +3,29 @@
 use std::collections::BTreeSet;
 
 use hyperion_vault_api::client::{Client, ClientError};
-use hyperion_vault_api::layers::ProjectDetails;
 
 use crate::failure::with_hint;
 use crate::http_status::{DENIED, INVALID, NOT_FOUND};
-use crate::project::{Environment, Project};
+use crate::project::Project;
 
 const NAMES_MAX: usize = 10;
 
-/// Returns warnings for a copy from the environment `from` to the one that `target` has chosen. Only an owner or an
+/// Returns the warning for a copy from the environment `from` to the one that `target` has chosen. Only an owner or an
 /// admin may learn the names of the new readers.
-pub(super) async fn of_copy(client: &Client, target: &Project, from: &str) -> anyhow::Result<Vec<String>> {
+pub(super) async fn of_copy(client: &Client, target: &Project, from: &str) -> anyhow::Result<Option<String>> {
     let project = target.name()?;
     let to = target.environment()?;
     let map = to.map();
     let everyone = format!("everyone who can read {map} will see the copied values");
     let Some(details) = if_known(client.read_project(project).await)? else {
-        return Ok(vec![everyone]);
+        return Ok(Some(everyone));
     };
     // The readers of a preview are not listed.
     let is_listed = |name: &str| details.project.environments.iter().any(|it| it.name == name);
-    let mut warnings = Vec::new();
     if details.project.can_manage && is_listed(from) && is_listed(&to.name) {
-        warnings.extend(new_readers(client, project, from, &to.name).await?);
-    } else {
-        warnings.push(everyone);
+        return new_readers(client, project, from, &to.name).await;
     }
-    let mut inheriting = inheriting(&details, &to);
-    let previews = if_known(client.list_previews(project).await)?.unwrap_or_default();
-    if previews.iter().any(|preview| preview.environment == to.name) {
-        inheriting.push("its previews".to_owned());
-    }
-    if !inheriting.is_empty() {
-        warnings.push(format!("the copied values also reach what inherits {map}: {}", inheriting.join(", ")));
-    }
-    Ok(warnings)
+    Ok(Some(everyone))
 }
 
 /// Returns `None` if the folder has not been adopted.
@@ -65,18 +53,4 @@ async fn new_readers(client: &Client, project: &str, from: &str, to: &str) -> an
     }
     Ok((!names.is_empty())
         .then(|| format!("these cannot read {from}, but will see the copied values: {}", names.join(", "))))
-}
-
-/// Names the environments and projects that have `layer` as a layer.
-fn inheriting(details: &ProjectDetails, layer: &Environment) -> Vec<String> {
-    let map = layer.map();
-    let environments = details.layers.iter().filter(|(_, layers)| layers.iter().any(|it| it.path == map));
-    let mut names = Vec::from_iter(environments.map(|(name, _)| name.clone()));
-    names.extend(
-        details.shares.get(&layer.name).into_iter().flatten().map(|name| format!("the project {name}")),
-    );
-    if details.inherited.contains(&layer.name) && !details.project.can_manage {
-        names.push("any environments that you cannot see".to_owned());
-    }
-    names
 }

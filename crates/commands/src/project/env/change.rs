@@ -7,8 +7,8 @@ use clap::Args;
 use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_api::variable_changes::{
-    ChangePlan, ChangeRequest, ChangedVariable, PlannedMap, ProvidedSources, VariableChangeKind,
-    VariableEdit, VariableValue,
+    ChangePlan, ChangeRequest, ChangedLayer, ChangedVariable, LayerChangeKind, PlannedMap, ProvidedSources,
+    VariableChangeKind, VariableEdit, VariableValue,
 };
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_formats::{Entries, Entry, read_map, variable_for_key};
@@ -114,7 +114,8 @@ impl WriteOptions {
 
     /// Also prints the plan's warnings.
     pub(super) fn outcome(&self, map: &str, plan: ChangePlan) -> Outcome {
-        let written = plan.maps.iter().find(|it| plan.id.is_some() && is_map(map, &it.map));
+        let written =
+            plan.maps.iter().find(|it| plan.id.is_some() && it.layers.is_empty() && is_map(map, &it.map));
         let version = written.map(|it| it.version);
         let warnings = report_plan(&plan);
         Outcome { version, warnings, change: plan.id, maps: plan.maps, ..self.unchanged(map) }
@@ -172,6 +173,16 @@ pub(super) fn describe_variables(variables: &[ChangedVariable]) -> String {
         (!names.is_empty()).then(|| format!("{verb} {}", names.join(", ")))
     });
     clauses.reduce(|one, other| format!("{one}; {other}")).unwrap_or_else(|| "none".to_owned())
+}
+
+/// Returns a clause such as `removed the layer shop/base`.
+pub(super) fn describe_layers(layers: &[ChangedLayer]) -> String {
+    let clauses = layers.iter().map(|ChangedLayer { layer, change }| match change {
+        LayerChangeKind::Added => format!("added the layer {layer}"),
+        LayerChangeKind::Removed => format!("removed the layer {layer}"),
+        LayerChangeKind::Moved => format!("moved the layer {layer}"),
+    });
+    Vec::from_iter(clauses).join(", ")
 }
 
 pub(super) fn report(warnings: &[String]) {

@@ -37,7 +37,7 @@ impl Guard {
             Err(error) if error.has_code(ErrorCode::ForceRequired) => Err(refusal(error)),
             // The write creates the map, or gives its own reason for a refusal.
             Err(error) if matches!(error.status(), Some(INVALID | DENIED | NOT_FOUND | CONFLICT)) => Ok(()),
-            result => result.map_err(refusal),
+            result => result.map(drop).map_err(refusal),
         }
     }
 }

@@ -11,9 +11,10 @@ use hyperion_vault_api::variable_changes::{
 use serde::Serialize;
 use zeroize::Zeroizing;
 
-use super::change::{describe_variables, refusal, text_of};
+use super::change::{describe_layers, describe_variables, refusal, text_of};
 use super::{check_change_id, check_key};
 use crate::failure::with_hint;
+use crate::http_status::DENIED;
 use crate::output::{self, Format, line, or_dash, printable, report_error, table, whole_secs};
 use crate::project::Project;
 use crate::secret::{Fields, print_differences};
@@ -22,7 +23,8 @@ const LIMIT_DEFAULT: usize = 20;
 
 /// Show who changed which variables, when and why.
 ///
-/// Includes the changes of the environment's layers. The latest change comes last.
+/// Includes the changes in the environment's layers, and the layers that were added or removed. The latest change comes
+/// last. An auditor can list the changes without the right to read their values.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault env history -e prod
@@ -44,7 +46,7 @@ pub(super) struct HistoryArgs {
 }
 
 /// An item of `--json`. The fields from `version` on describe the environment's own map, and are `null` for a change that
-/// came only through a layer.
+/// wrote no version of it.
 #[derive(Serialize)]
 struct Item<'a> {
     #[serde(flatten)]
@@ -75,7 +77,11 @@ pub(super) async fn run(client: &Client, project: &Project, args: &HistoryArgs) 
         ensure!(!changes.is_empty(), "no version of {map} or its layers has a variable {name}");
     }
     if args.format.json {
-        let versions = client.history(&map, false).await.map_err(with_hint)?;
+        let versions = match client.history(&map, false).await {
+            // An auditor may see the changes without the map's metadata.
+            Err(error) if error.status() == Some(DENIED) => Vec::new(),
+            versions => versions.map_err(with_hint)?,
+        };
         let items = Vec::from_iter(changes.iter().map(|change| Item::new(change, &versions)));
         output::print(&args.format, &items, |_| String::new())?;
     } else if args.reveal {
@@ -109,7 +115,7 @@ pub(super) async fn read(
 }
 
 fn own_map(change: &RecordedChange) -> Option<&RecordedMap> {
-    change.maps.iter().find(|it| !it.is_layer)
+    change.maps.iter().find(|it| !it.is_layer && it.layers.is_empty())
 }
 
 impl<'a> Item<'a> {
@@ -143,10 +149,7 @@ fn keys_of(map: &RecordedMap) -> VersionKeys {
 }
 
 fn row(change: &RecordedChange) -> [String; 6] {
-    let mut parts = Vec::from_iter(change.maps.iter().map(|map| match map.compared_with {
-        Some(_) => format!("{}{}", describe_variables(&map.variables), remark(map)),
-        None => format!("unknown{}", remark(map)),
-    }));
+    let mut parts = Vec::from_iter(change.maps.iter().map(|map| format!("{}{}", describe(map), remark(map))));
     if change.other_maps > 0 {
         parts.push("also in other environments".to_owned());
     }
@@ -160,10 +163,22 @@ fn row(change: &RecordedChange) -> [String; 6] {
     ]
 }
 
+fn describe(map: &RecordedMap) -> String {
+    let variables = describe_variables(&map.variables);
+    let layers = describe_layers(&map.layers);
+    match map.compared_with {
+        Some(_) if map.layers.is_empty() => variables,
+        None if map.layers.is_empty() => "unknown".to_owned(),
+        Some(_) if map.variables.is_empty() => layers,
+        Some(_) => format!("{layers}: {variables}"),
+        None => format!("{layers}: variables unknown"),
+    }
+}
+
 fn remark(map: &RecordedMap) -> String {
     let layer = map.is_layer.then(|| format!(" (through {})", map.map));
     // The versions in between cannot be read, so their changes are counted here.
-    let since = map.compared_with.filter(|earlier| earlier.saturating_add(1) != map.version);
+    let since = map.compared_with.filter(|earlier| earlier.saturating_add(1) < map.version);
     layer.into_iter().chain(since.map(|earlier| format!(" (since version {earlier})"))).collect()
 }
 
@@ -176,7 +191,7 @@ fn print_values(change: &RecordedChange) -> anyhow::Result<()> {
     let [id, _, created, by, variables, _] = row(change);
     let why = reason(change).map(|reason| format!(" ({reason})")).unwrap_or_default();
     line(&printable(&format!("{id}  {created}  {by}: {variables}{why}")))?;
-    for map in &change.maps {
+    for map in change.maps.iter().filter(|map| map.layers.is_empty()) {
         let mut before = Fields::new();
         let mut after = Fields::new();
         for variable in &map.variables {

@@ -6,15 +6,16 @@ use anyhow::anyhow;
 use clap::Args;
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::variable_changes::{
-    ChangePlan, HistoryParameters, PlannedMap, RecordedChange, UndoRequest, VariableEdit,
+    ChangePlan, HistoryParameters, PlannedMap, RecordedChange, UndoRequest, VariableChangeKind, VariableEdit,
 };
 use hyperion_vault_core::shell::ShellCommand;
 
 use super::change::{
-    BrokenChange, WriteOptions, describe_variables, lost_keys, provided_by, refusal, refuse_unless_allowed,
-    selects_keys, submit,
+    BrokenChange, WriteOptions, describe_layers, describe_variables, lost_keys, provided_by, refusal,
+    refuse_unless_allowed, selects_keys,
 };
 use super::personal::follow_renames;
+use super::reach::confirm_and_submit;
 use super::{check_change_id, check_key, history};
 use crate::confirm::confirm;
 use crate::failure::is_denied;
@@ -25,12 +26,15 @@ use crate::project::{Project, parse_selection};
 ///
 /// The undo is a new change, in every environment that the original one changed. Later changes of other variables are
 /// kept. If one of its own variables has changed since, nothing is undone. On a terminal, it asks first.
+///
+/// Run it again to take back the change before that one. To take back an undo, name its ID. Only an owner or an admin can
+/// undo a change of layers.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault env undo -e prod
   hyperion-vault env undo 3f9c2a7be01d4c55 --reason 'the release was cancelled'")]
 pub(super) struct UndoArgs {
-    /// ID from `env history` [default: the last change]
+    /// ID from `env history` [default: the last change that is not undone yet]
     change: Option<String>,
     #[command(flatten)]
     options: WriteOptions,
@@ -38,7 +42,8 @@ pub(super) struct UndoArgs {
 
 /// Undo the latest change to one variable.
 ///
-/// The other variables keep their values. This is a new change, so it can be undone.
+/// The other variables keep their values. This is a new change, so it can be undone. With --to, a variable that was renamed
+/// since that version gets the value that it had under its former name.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault env rollback -e prod API_KEY
@@ -69,12 +74,15 @@ pub(super) async fn undo(client: &Client, project: &Project, args: &UndoArgs) ->
         provided: provided_by(project),
     };
     let asks = io::stdin().is_terminal() && !options.intent.yes && !options.dry_run;
+    let mut shown = Vec::new();
     if asks || selects_keys(project) {
         let plan = send(client, project, &request).await?;
         refuse_unless_allowed(&lost_keys(project, &plan), request.allow_broken)?;
         if asks && !plan.maps.is_empty() {
             let id = plan.undoes.as_deref().unwrap_or_default();
             plan.maps.iter().for_each(|map| report_error(&printable(&describe_undo(id, map, true))));
+            shown.clone_from(&plan.notes);
+            shown.iter().for_each(|note| report_error(&printable(&format!("note: {note}"))));
             confirm(false, "The change will be undone.", "yes")?;
         }
         // Someone else's change may have become the last one meanwhile.
@@ -82,22 +90,35 @@ pub(super) async fn undo(client: &Client, project: &Project, args: &UndoArgs) ->
     }
     request.dry_run = options.dry_run;
     let mut plan = send(client, project, &request).await?;
+    plan.notes.retain(|note| !shown.contains(note));
     follow_renames(client, project, &mut plan).await;
     let id = plan.undoes.clone().or(request.change).unwrap_or_default();
     let is_done = plan.maps.is_empty();
     let outcome = options.outcome(&target, plan);
     output::print(&options.format, &outcome, |outcome| match is_done {
-        true => printable(&format!("{id} is already undone, or had no effect; nothing was changed")),
+        true if change.is_some() => {
+            printable(&format!("{id} is already undone, or had no effect; nothing was changed"))
+        }
+        true => printable(&format!(
+            "the last change, {id}, has no effect to undo; to undo an earlier one, name its ID from `env history`"
+        )),
         false => outcome.text(|map| describe_undo(&id, map, options.dry_run)),
     })
 }
 
 fn describe_undo(id: &str, planned: &PlannedMap, is_dry_run: bool) -> String {
-    let PlannedMap { map, version, variables, .. } = planned;
-    let variables = describe_variables(variables);
-    match is_dry_run {
-        true => format!("undo {id} in {map}, with this result: {variables}"),
-        false => format!("undid {id} in {map} (version {version}): {variables}"),
+    let PlannedMap { map, version, variables, layers, .. } = planned;
+    let result = match (layers.as_slice(), variables.as_slice()) {
+        ([], _) => describe_variables(variables),
+        (_, []) => describe_layers(layers),
+        _ => format!("{}: {}", describe_layers(layers), describe_variables(variables)),
+    };
+    if is_dry_run {
+        format!("undo {id} in {map}, with this result: {result}")
+    } else if layers.is_empty() {
+        format!("undid {id} in {map} (version {version}): {result}")
+    } else {
+        format!("undid {id} in {map}: {result}")
     }
 }
 
@@ -123,7 +144,7 @@ pub(super) async fn roll_back(client: &Client, project: &Project, args: &Rollbac
     check_key(name)?;
     let map = project.editable_map()?;
     let mut request = options.request(project, vec![VariableEdit::restore(&map, Some(name), *to)]);
-    let plan = match submit(client, project, &mut request).await {
+    let plan = match confirm_and_submit(client, project, &mut request, &options.intent).await {
         Ok(plan) => plan,
         Err(error) => {
             let Some((_, layer)) = last_in_layer(client, project, Some(name), &error).await else {
@@ -137,10 +158,15 @@ pub(super) async fn roll_back(client: &Client, project: &Project, args: &Rollbac
         }
     };
     let to = to.map(|version| format!(" to version {version}")).unwrap_or_default();
-    options.outcome(&map, plan).print(&options.format, |PlannedMap { map, version, .. }| {
-        match options.dry_run {
-            true => format!("roll back {name} in {map}{to}"),
-            false => format!("rolled back {name} in {map}{to} (new version {version})"),
+    options.outcome(&map, plan).print(&options.format, |PlannedMap { map, version, variables, .. }| {
+        let is_removed = variables.iter().all(|variable| variable.change == VariableChangeKind::Removed);
+        match (options.dry_run, is_removed) {
+            (true, false) => format!("roll back {name} in {map}{to}"),
+            (false, false) => format!("rolled back {name} in {map}{to} (new version {version})"),
+            (true, true) => format!("remove {name} from {map}, because its last change added it"),
+            (false, true) => {
+                format!("removed {name} from {map}, because its last change added it (new version {version})")
+            }
         }
     })
 }

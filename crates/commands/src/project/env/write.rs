@@ -11,9 +11,10 @@ use hyperion_vault_api::variable_changes::{ChangeRequest, PlannedMap, VariableEd
 use hyperion_vault_formats::{keys, read_map};
 use zeroize::Zeroizing;
 
-use super::change::{Conflict, Intent, WriteOptions, edits_between, explain, report_plan, submit, updated};
+use super::change::{Conflict, Intent, WriteOptions, edits_between, explain, report_plan, updated};
 use super::check_name;
 use super::personal::{self, follow_renames, precedence_warnings};
+use super::reach::confirm_and_submit;
 use crate::failure::UsageError;
 use crate::project::Project;
 use crate::project::environment::entries_of;
@@ -157,7 +158,8 @@ pub(super) async fn set(client: &Client, environments: &[Project], args: &SetArg
         });
     }
     let warnings = hidden_by(environments, std::slice::from_ref(name))?;
-    let plan = submit(client, project, &mut options.request(project, setting(value)?.1)).await?;
+    let mut request = options.request(project, setting(value)?.1);
+    let plan = confirm_and_submit(client, project, &mut request, &options.intent).await?;
     let mut outcome = options.outcome(&project.editable_map()?, plan);
     outcome.warn(warnings);
     outcome.print(&options.format, |map| match options.dry_run {
@@ -192,7 +194,8 @@ pub(super) async fn unset(client: &Client, environments: &[Project], args: &Unse
         });
     }
     let warnings = hidden_by(environments, names)?;
-    let plan = submit(client, project, &mut options.request(project, edits)).await;
+    let plan =
+        confirm_and_submit(client, project, &mut options.request(project, edits), &options.intent).await;
     let plan = plan.inspect_err(|_| personal::suggest_flag(project, names))?;
     let mut outcome = options.outcome(&project.editable_map()?, plan);
     outcome.warn(warnings);
@@ -214,7 +217,8 @@ pub(super) async fn rename(client: &Client, environments: &[Project], args: &Mov
             Ok(keys::rename(client.mount(), "", &entries, name, to)?.entries)
         });
     }
-    let plan = submit(client, project, &mut options.request(project, edits)).await;
+    let plan =
+        confirm_and_submit(client, project, &mut options.request(project, edits), &options.intent).await;
     let mut plan = plan.inspect_err(|_| personal::suggest_flag(project, std::slice::from_ref(name)))?;
     follow_renames(client, project, &mut plan).await;
     if project.name.is_some() {
@@ -227,7 +231,7 @@ pub(super) async fn rename(client: &Client, environments: &[Project], args: &Mov
 }
 
 fn describe_rename(planned: &PlannedMap, [name, to]: [&str; 2], is_dry_run: bool) -> String {
-    let PlannedMap { map, version, variables, followed } = planned;
+    let PlannedMap { map, version, variables, followed, .. } = planned;
     let also = followed.join(", ");
     let change = match (variables.iter().any(|it| it.from.is_some()), followed.is_empty()) {
         (true, true) => format!("{name} to {to} in {map}"),
@@ -251,7 +255,7 @@ pub(super) async fn edit(client: &Client, project: &Project, args: &EditArgs) ->
             allow_broken: args.intent.allow_broken || insists,
             ..args.intent.request(project, edits)
         };
-        match submit(client, project, &mut request).await {
+        match confirm_and_submit(client, project, &mut request, &args.intent).await {
             Ok(plan) => {
                 report_plan(&plan);
                 Ok(plan.maps.first().map_or(Saved::Unchanged, |written| Saved::Version(written.version)))
