@@ -59,8 +59,8 @@ async fn references_follow_every_kind_of_move() {
     for (command, environment, login) in [
         ("secret mv db/ shop/prod/", "shop/prod", "m"),
         ("secret mv shop/prod/m shop/prod/n", "shop/prod", "n"),
-        ("env rename prod live --in shop", "shop/live", "n"),
-        ("project rename shop store", "store/live", "n"),
+        ("env rename prod live --in shop --yes", "shop/live", "n"),
+        ("project rename shop store --yes", "store/live", "n"),
     ] {
         cli(&vault, command, 0, "");
         let expected = "other>@/# @ @/a>@/# @/# @/self>@/self @/z>@/#";
