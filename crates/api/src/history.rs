@@ -65,7 +65,7 @@ impl VersionKeys {
 pub struct RollbackRequest {
     /// The version whose value is copied to a new version.
     pub version: u64,
-    /// Rolls back only this key of a map, which is removed if that version did not have it.
+    /// Rolls back only this key of a map, and is refused if that would remove it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
 }

@@ -41,7 +41,7 @@ pub(super) struct RollbackArgs {
     /// Version to restore; see `secret history`
     #[arg(long, value_name = "NUMBER")]
     to: u64,
-    /// Roll back only this key of a map, which is removed if that version did not have it
+    /// Roll back only this key of a map, which that version must have
     #[arg(long, value_name = "NAME")]
     field: Option<String>,
     #[command(flatten)]
