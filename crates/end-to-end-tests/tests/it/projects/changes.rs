@@ -1,6 +1,9 @@
 //! Changes of variables through the native API: conflicts, renames, history and undo.
 
+mod auditors;
 mod checks;
+mod going_back;
+mod layers;
 mod property;
 mod storage;
 

@@ -44,10 +44,15 @@ async fn recovers_one_variable_after_other_changes() {
     assert_eq!(data(&vault).await, json!({"signing.key": "the only copy", "N": 12}));
     expect_code(
         &run(&vault, &["secret", "rollback", "shop/prod", "--to=1", "--field=N"]),
+        1,
+        "that version has no such key",
+    );
+    expect_code(
+        &run(&vault, &["secret", "rollback", "shop/prod", "--to=2", "--field=N"]),
         0,
         "N in shop/prod",
     );
-    assert_eq!(data(&vault).await, json!({"signing.key": "the only copy"}));
+    assert_eq!(data(&vault).await, json!({"signing.key": "the only copy", "N": 0}));
 }
 
 #[tokio::test]

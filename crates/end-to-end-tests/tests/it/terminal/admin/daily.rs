@@ -38,6 +38,11 @@ fn replay(name: &str) {
 }
 
 #[test]
+fn undo_takes_back_layers_and_variables_in_order() {
+    replay("undo");
+}
+
+#[test]
 fn an_owner_imports_into_her_empty_project() {
     replay("owner");
 }

@@ -36,6 +36,20 @@ fn a_token_that_can_only_patch_sets_variables_and_learns_no_value() {
 }
 
 #[test]
+fn a_change_in_a_layer_asks_first_on_a_terminal() {
+    let vault = start();
+    let admin = shop(&vault);
+    admin.ok("project create shop -e prod --yes");
+    admin.ok("project layer shop -e prod --add dev --yes");
+    let unset = shell_line(&["env", "unset", "-e", "dev", "KEY"]);
+    for (answer, code, inherited) in [("no", 1, true), ("yes", 0, false)] {
+        let (exit, shown) = shell_in_pty(&vault, &unset, &[("to continue: ", answer)]);
+        assert!(exit == Some(code) && shown.matches("inherit it: shop/prod").count() == 1, "{shown}");
+        assert_eq!(admin.ok("env list -e prod").contains("KEY"), inherited);
+    }
+}
+
+#[test]
 fn only_its_id_undoes_the_creation_of_an_environment() {
     let vault = start();
     let admin = shop(&vault);
