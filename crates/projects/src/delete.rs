@@ -19,7 +19,6 @@ use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::DeleteRole;
 use hyperion_vault_core::state::table::{deleted_roles, role_tokens, secrets};
 
-use self::undelete::undelete_command;
 use super::plan::{Planner, parse_environment};
 use super::roles::role_name;
 use super::{folder, no_such_environment};
@@ -72,7 +71,7 @@ impl Planner<'_, '_> {
                 }
             }
         } else {
-            let mut whole = String::new();
+            let mut whole = "";
             if let Some(name) = name {
                 let record = match removed.first() {
                     Some(recorded) => Some(recorded.clone()),
@@ -83,7 +82,7 @@ impl Planner<'_, '_> {
                 if record.map(|record| self.remember(&mut project, record, &secrets, &own)).transpose()?
                     == Some(true)
                 {
-                    whole = format!(", which `{}` brings back", undelete_command(&self.argument(), name));
+                    whole = ", which an owner can bring back";
                 }
             }
             self.add_step("delete", format_args!("{kind} {path}{whole}"));

@@ -17,7 +17,6 @@ use hyperion_vault_core::state::table::secrets::{self, Scope};
 use hyperion_vault_core::time::Timestamp;
 
 use super::UNASSIGNED_MAX;
-use super::undelete::undelete_command;
 use crate::plan::{Planner, parse_environment};
 use crate::{Projects, folder};
 
@@ -217,9 +216,8 @@ impl Planner<'_, '_> {
     /// Tells someone who creates the environment `name` that a deleted one of that name could come back instead.
     pub(crate) fn warn_about_deleted(&mut self, project: &Project, name: &str) -> Result<(), AppError> {
         if is_undeletable(self.view, project, name)? {
-            let command = undelete_command(&self.argument(), name);
             self.warn(format!(
-                "this is not the deleted {}/{name}, which `{command}` brings back while its name is free",
+                "this is not the deleted {}/{name}, which an owner can bring back only while its name is free",
                 project.folder
             ));
         }

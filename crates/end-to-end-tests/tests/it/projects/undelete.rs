@@ -118,7 +118,7 @@ async fn history_layers_and_members_return_but_revoked_credentials_do_not() {
 
     let advice = "hyperion-vault env undelete --in shop prod";
     for _ in 0..2 {
-        assert_mentions(&shop.change("delete", "prod", 200).await["steps"], advice);
+        assert_mentions(&shop.change("delete", "prod", 200).await["steps"], "an owner can bring back");
         for former in [&bob, &service] {
             former.get("secret/data/shop/base", 403).await;
         }
@@ -264,7 +264,7 @@ async fn a_new_environment_of_the_same_name_stays_apart() {
     let original = shop.ada.get("@/shop", 200).await["environment_ids"]["prod"].take();
     let create = json!({"environments": [{"name": "prod", "variables": r#"{"KEY": "new"}"#}]});
     shop.change("delete", "prod", 200).await;
-    assert_mentions(&shop.ada.send("PUT @/shop", create.clone(), 200).await["warnings"], "env undelete");
+    assert_mentions(&shop.ada.send("PUT @/shop", create.clone(), 200).await["warnings"], "not the deleted");
     let cleo = shop.member("cleo", json!({"prod": "read"})).await;
     assert_mentions(&shop.change("undelete", "prod", 409).await, "env rename --in shop prod prod-new");
     shop.ada.send("POST @/shop/rename", json!({"environment": "prod", "to": "prod-new"}), 200).await;
