@@ -239,7 +239,7 @@ impl Variables<'_> {
         change.undo = Some(LayersUndo { id, undoes, reason: options.reason.clone(), environments });
         let mode = if options.is_dry_run { Mode::DryRun } else { Mode::Apply };
         plan.notes = Box::pin(projects.change(&permit, Change::Layers(change), mode, audit)).await?.warnings;
-        plan.id = Some(id).filter(|_| !options.is_dry_run);
+        plan.id = (!options.is_dry_run).then_some(id);
         self.add_reached(&view, &first.caller, &mut plan)?;
         Ok(plan)
     }

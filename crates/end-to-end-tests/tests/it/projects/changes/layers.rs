@@ -105,8 +105,7 @@ async fn an_undo_of_layers_is_checked_like_any_change_of_them() {
 async fn a_removed_login_comes_back_after_a_rename_and_a_restore() {
     let vault = start();
     let shop = Shop::create(&vault).await;
-    let login =
-        json!({"name": "db/web", "kind": "manual", "format": "userpass", "username": "web", "value": "pw"});
+    let login = json!({"name": "db/web", "kind": "manual", "username": "web", "password": "pw"});
     shop.0.send("POST secrets", login, 201).await;
     shop.layer("shop", json!({"environments": ["dev"], "add": ["db/web"], "prefixes": {"db/web": "PG"}}))
         .await;
