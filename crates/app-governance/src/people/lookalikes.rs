@@ -36,7 +36,7 @@ impl People {
     pub async fn lookalikes(&self, caller: &Principal, person: &Subject) -> Result<Lookalikes, AppError> {
         caller.authorize_admin()?;
         let listed = self.similar_logins(person.clone()).await?;
-        let own = Profile::of(person);
+        let own = profile_of(person);
         let path_of = |subject: &Subject| subject.method.as_ref().map(|(path, _)| path.clone());
         let mut found = Lookalikes::default();
         found.doubts.extend(listed.is_partial.then(|| "there are too many entities to compare".to_owned()));
@@ -45,16 +45,16 @@ impl People {
         for other in people(&listed).filter(|other| !is_user || path_of(other) != path_of(person)) {
             let is_comparable =
                 are_comparable(path_of(other) == path_of(person), [&other.name, &person.name]);
-            if is_comparable && other.name != person.name && own.resembles(&Profile::of(other)) {
+            if is_comparable && other.name != person.name && own.resembles(&profile_of(other)) {
                 found.names.insert(other.name.clone());
             }
         }
         // Issuers and directories also admit people who have never logged in.
         for (mounted, claims) in self.logins.user_claims()? {
-            if own.logs_in_at(&mounted) || path_of(person).as_ref() == Some(mounted.name()) {
+            if logs_in_at(&own, &mounted) || path_of(person).as_ref() == Some(mounted.name()) {
                 continue;
             }
-            for name in claims.iter().flat_map(|claim| own.values_of(claim)) {
+            for name in claims.iter().flat_map(|claim| values_of(&own, claim)) {
                 let name = format!("{}/{name}", mounted.name());
                 if !people(&listed).any(|known| known.is_named(&name)) {
                     found.names.insert(name);
@@ -62,7 +62,7 @@ impl People {
             }
         }
         for mounted in self.logins.directories()? {
-            if own.logs_in_at(&mounted) || path_of(person).as_ref() == Some(mounted.name()) {
+            if logs_in_at(&own, &mounted) || path_of(person).as_ref() == Some(mounted.name()) {
                 continue;
             }
             let doubt = Box::pin(self.search_directory(&mounted, &own, &mut found.names)).await?;
@@ -74,7 +74,7 @@ impl People {
     /// Lists everyone who may resemble the person, or is known by one of their names.
     async fn similar_logins(&self, person: Subject) -> Result<Directory, AppError> {
         let load = move |review: &AccessReview| {
-            let own = Profile::of(&person);
+            let own = profile_of(&person);
             review.load_logins(Scope::People, &|method, login| {
                 own.is_similar(&Profile::new(login.name, login.record))
                     || (method.has_shared_roles() && own.names.iter().any(|name| login.fit(name).is_some()))
@@ -121,8 +121,8 @@ impl People {
         for (mounted, _) in self.logins.user_claims()? {
             let Some(name) = who.strip_prefix(&format!("{}/", mounted.name())) else { continue };
             let stem = stem(name);
-            let mut known = people(listed).map(Profile::of);
-            if known.any(|person| person.stems.contains(&stem) && !person.logs_in_at(&mounted)) {
+            let mut known = people(listed).map(profile_of);
+            if known.any(|person| person.stems.contains(&stem) && !logs_in_at(&person, &mounted)) {
                 return Ok(Some(Subject::before_sign_on(mounted.name().clone(), name)));
             }
         }
@@ -242,25 +242,23 @@ impl People {
     }
 }
 
-impl<'a> Profile<'a> {
-    fn of(person: &'a Subject) -> Profile<'a> {
-        let current = person.account.as_ref().map(|account| &account.entity);
-        let stored = person.entity().map(|resolved| &resolved.entity).filter(|own| Some(own.id) == person.id);
-        Profile::new(person.short_name(), current.or(stored))
-    }
+fn profile_of(person: &Subject) -> Profile<'_> {
+    let current = person.account.as_ref().map(|account| &account.entity);
+    let stored = person.entity().map(|resolved| &resolved.entity).filter(|own| Some(own.id) == person.id);
+    Profile::new(person.short_name(), current.or(stored))
+}
 
-    fn logs_in_at(&self, mounted: &MountedAuthMethod) -> bool {
-        self.entity.is_some_and(|entity| entity.alias_at(&mounted.mount().api_accessor()).is_some())
-    }
+fn logs_in_at(person: &Profile<'_>, mounted: &MountedAuthMethod) -> bool {
+    person.entity.is_some_and(|entity| entity.alias_at(&mounted.mount().api_accessor()).is_some())
+}
 
-    /// Returns what an issuer probably sends as this claim.
-    fn values_of(&self, claim: &str) -> Vec<String> {
-        let names = self.names.iter().filter(|name| !name.contains('~')).map(|name| fold_case(name));
-        match claim {
-            "email" | "upn" => names.filter(|name| name.contains('@')).collect(),
-            "preferred_username" => names.take(1).collect(),
-            _ => Vec::new(),
-        }
+/// Returns what an issuer probably sends as this claim.
+fn values_of(person: &Profile<'_>, claim: &str) -> Vec<String> {
+    let names = person.names.iter().filter(|name| !name.contains('~')).map(|name| fold_case(name));
+    match claim {
+        "email" | "upn" => names.filter(|name| name.contains('@')).collect(),
+        "preferred_username" => names.take(1).collect(),
+        _ => Vec::new(),
     }
 }
 
