@@ -158,7 +158,7 @@ pub(crate) fn expect_code(output: &Output, code: i32, words: &str) {
 }
 
 /// Creates a token that is governed by `policy`. The server must require tokens for reads.
-async fn policy_token(vault: &Vault, policy: &str) -> String {
+pub(crate) async fn policy_token(vault: &Vault, policy: &str) -> String {
     vault.expect(Method::POST, "/v1/sys/policies/acl/test", json!({"policy": policy}), 204).await;
     let response =
         vault.expect(Method::POST, "/v1/auth/token/create", json!({"policies": ["test"]}), 200).await;
