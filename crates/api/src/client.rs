@@ -75,7 +75,7 @@ pub use vault_path::PathVerb;
 pub use watch::Watch;
 
 use crate::cluster::STALE_HEADER;
-use crate::layers::{LAYERS_HEADER, LAYERS_VERSION};
+use crate::layers::{ALLOW_BROKEN_HEADER, LAYERS_HEADER, LAYERS_VERSION, SOURCES_HEADER, STORED_FORM};
 use crate::material::MERGE_PATCH_MEDIA_TYPE;
 use crate::projects::PLAN_HEADER;
 use idempotency::{IDEMPOTENCY_KEY, KeyedWrite};
@@ -108,6 +108,8 @@ pub struct Client {
     if_match: Option<String>,
     is_linearizable: bool,
     reads_stored: bool,
+    reads_sources: bool,
+    allows_broken: bool,
     /// The path of the KV mount, if one was selected.
     mount: Option<String>,
     on_lookalike: Option<locate::LookalikeHandler>,
@@ -232,6 +234,8 @@ impl Client {
             on_temporary_read: None,
             on_environment: None,
             reads_stored: false,
+            reads_sources: false,
+            allows_broken: false,
             on_plan: None,
             confirmed_plan: None,
             on_progress: |_| {},
@@ -434,7 +438,13 @@ impl Client {
         if self.on_environment.is_some() {
             request = request.header(LAYERS_HEADER, LAYERS_VERSION);
         } else if self.reads_stored {
-            request = request.header(LAYERS_HEADER, "false");
+            request = request.header(LAYERS_HEADER, STORED_FORM);
+        }
+        if self.reads_sources {
+            request = request.header(SOURCES_HEADER, "true");
+        }
+        if self.allows_broken {
+            request = request.header(ALLOW_BROKEN_HEADER, "true");
         }
         if let Some(plan) = &self.confirmed_plan {
             request = request.header(PLAN_HEADER, plan);

@@ -11,8 +11,26 @@ use crate::projects::ProjectInfo;
 pub const LAYERS_HEADER: &str = "x-vault-layers";
 
 /// The value of [`LAYERS_HEADER`] in the request of a client that understands [`LayerInfo::prefix`]. With any other, the
-/// read of an environment that has a login as a layer is refused.
+/// read of an environment that has layers is refused, unless it only asks for the stored form.
 pub const LAYERS_VERSION: &str = "2";
+
+/// The value of [`LAYERS_HEADER`] that selects the stored form of an environment, for reads and for writes.
+pub const STORED_FORM: &str = "stored";
+
+/// Asks, beside [`LAYERS_HEADER`], for all secrets that supply an environment, from one state. If the response has this
+/// header too, its body is a list of them, and the header has a [`SourceList`] as JSON.
+pub const SOURCES_HEADER: &str = "x-vault-sources";
+
+/// With the value `true`, a write is made even if an environment then cannot start. The `vault` CLI sends no header of its
+/// user's that begins with `X-Vault-`.
+pub const ALLOW_BROKEN_HEADER: &str = "x-allow-broken";
+
+/// Describes the secrets in a response with [`SOURCES_HEADER`].
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct SourceList {
+    /// The positions of those whose variable keeps the case of their name.
+    pub keep_case: Vec<usize>,
+}
 
 /// In the response to a request with [`LAYERS_HEADER`] for a secret in a recorded environment: an [`EnvironmentRecord`] as
 /// JSON, without the layers.
@@ -87,6 +105,9 @@ pub struct LayerInfo {
     pub is_folder: bool,
     /// Whether its secrets are missing, or it is not shared any more.
     pub is_lost: bool,
+    /// Whether it is lost because only another layer lists it. Adding that layer again repairs this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unlisted: bool,
     /// Whether the environment has it only because one of its other layers does.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_indirect: bool,
@@ -118,6 +139,9 @@ pub struct EnvironmentRecord {
     pub layers: Vec<LayerInfo>,
     pub expand: bool,
     pub mask: bool,
+    /// The layers whose references are expanded although `expand` is off, because another project expands them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub expanded: Vec<String>,
     /// Whether its variables are those of the map `PROJECT/NAME`, even if that is missing, and not of the secrets below it.
     pub has_map: bool,
     /// Whether the project or any of its environments had another name.

@@ -108,6 +108,9 @@ pub struct ChangeRequest {
     pub dry_run: bool,
     #[serde(default)]
     pub provided: ProvidedSources,
+    /// Only for a check, in place of `edits`: secrets that are about to be deleted or moved.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub removals: Vec<String>,
 }
 
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]

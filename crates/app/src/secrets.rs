@@ -4,6 +4,7 @@ pub mod broken_environments;
 mod change;
 mod deletion;
 pub mod digests;
+pub mod environment_check;
 pub mod environments;
 pub mod expiring;
 mod expiry_dates;
@@ -139,6 +140,7 @@ impl OpenedSecret {
 impl Secrets {
     #[must_use]
     pub fn new(replica: Arc<Replica>, envelopes: Arc<Envelopes>, changes_targets: bool) -> Secrets {
+        replica.check_writes_with(environment_check::EnvironmentCheck(Arc::clone(&envelopes)));
         Secrets {
             replica,
             envelopes,

@@ -53,10 +53,21 @@ pub(crate) struct Collection {
     pub(crate) prefix: Option<String>,
     /// Set for an assigned or referenced secret whose project has references turned on.
     pub(crate) has_references: bool,
+    /// The secrets of the layers that arrived with an environment.
+    pub(crate) layers: Option<Box<Collection>>,
 }
 
 impl Collection {
     pub(crate) async fn read(client: &Client, name: &str) -> Result<Collection, ReadError> {
+        Collection::read_with(client, name, false).await
+    }
+
+    /// With `with_layers`, an environment also gives the secrets of its layers, from the same state.
+    pub(crate) async fn read_with(
+        client: &Client,
+        name: &str,
+        with_layers: bool,
+    ) -> Result<Collection, ReadError> {
         let read_error = |error| ReadError { secret: name.to_owned(), error };
         if let Some(secret) = name.strip_suffix(ONLY_SECRET) {
             return Collection::read_one(client, secret).await.map_err(read_error);
@@ -66,7 +77,10 @@ impl Collection {
             return Collection::read_one(client, name).await.map_err(read_error);
         }
         let name = [at.root(), at.name()].concat();
-        Ok(Collection { root: at.root().to_owned(), ..Collection::read_kv(client, &name).await? })
+        Ok(Collection {
+            root: at.root().to_owned(),
+            ..Collection::read_kv(client, &name, with_layers).await?
+        })
     }
 
     /// Reads a secret or the route of an engine, but never a folder.
@@ -84,14 +98,19 @@ impl Collection {
         })
     }
 
-    async fn read_kv(client: &Client, name: &str) -> Result<Collection, ReadError> {
+    async fn read_kv(client: &Client, name: &str, with_layers: bool) -> Result<Collection, ReadError> {
         let read_error = |error| ReadError { secret: name.to_owned(), error };
         if name.ends_with('/') {
             return Collection::read_folder(client, name)
                 .await?
                 .ok_or_else(|| read_error(not_found("no such folder")));
         }
-        let error = match Collection::read_one(client, name).await {
+        let read = if with_layers {
+            Collection::read_sources(client, name).await
+        } else {
+            Collection::read_one(client, name).await
+        };
+        let error = match read {
             Ok(secret) => return Ok(secret),
             Err(error) => error,
         };
@@ -110,6 +129,33 @@ impl Collection {
             }
             _ => Err(read_error(error)),
         }
+    }
+
+    async fn read_sources(client: &Client, name: &str) -> Result<Collection, ClientError> {
+        let secrets = client.read_sources(name).await?;
+        let keep_case =
+            secrets.iter().filter(|(_, keeps_case)| *keeps_case).map(|(it, _)| it.name.clone()).collect();
+        let secrets = secrets.into_iter().map(|(secret, _)| secret).collect();
+        let root = client.locate(name).await?.root().to_owned();
+        let mut all = Collection { secrets, keep_case, root, ..Collection::default() };
+        let own = all.take(name).or_else(|| all.take(&format!("{name}/"))).ok_or(ClientError::Unreadable)?;
+        Ok(Collection { layers: Some(Box::new(all)), ..own })
+    }
+
+    /// Moves the secret `name`, or the folder if that ends in a slash, into a collection of its own.
+    pub(crate) fn take(&mut self, name: &str) -> Option<Collection> {
+        let folder = name.ends_with('/').then(|| name.to_owned());
+        let is_taken =
+            |it: &mut SecretMaterial| it.name == name || (folder.is_some() && it.name.starts_with(name));
+        let secrets = Vec::from_iter(self.secrets.extract_if(.., is_taken));
+        let keep_case = self.keep_case.clone();
+        (!secrets.is_empty()).then(|| Collection {
+            folder,
+            secrets,
+            keep_case,
+            root: self.root.clone(),
+            ..Collection::default()
+        })
     }
 
     /// The resolved name, which ends in `/` for a folder.

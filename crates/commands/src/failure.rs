@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use crate::duration::format_secs;
 use crate::http_status::{CONFLICT, INVALID, PRECONDITION_FAILED};
 use crate::output::{printable, report_error};
+use crate::project::env::BrokenChange;
 use crate::remote::{LOGIN_HINT, saved_token_addresses};
 use crate::saved_token;
 
@@ -100,6 +101,10 @@ impl std::error::Error for HintedError {}
 
 /// Adds a hint if the server's message does not make the fix obvious.
 pub fn with_hint(error: ClientError) -> anyhow::Error {
+    // The commands for a cluster's members get a conflict with this code, and have another option.
+    if error.has_code(ErrorCode::ForceRequired) && error.status() == Some(INVALID) {
+        return BrokenChange(error.to_string()).into();
+    }
     let hint = hint_for(&error);
     hinted(error, hint)
 }

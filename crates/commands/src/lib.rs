@@ -20,6 +20,7 @@ mod field;
 pub mod grants;
 mod http_status;
 pub mod input;
+mod insist;
 pub mod kms;
 pub mod lockout;
 pub mod login;

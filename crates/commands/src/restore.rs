@@ -18,6 +18,7 @@ use tokio_util::io::ReaderStream;
 
 use crate::confirm::confirm;
 use crate::failure::with_hint;
+use crate::insist::Insist;
 use crate::output::{bytes_bar, ignore_broken_pipe, printable, report_error};
 use crate::remote::{MountRemote, block_on};
 
@@ -78,11 +79,13 @@ pub struct RestoreArgs {
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
+    insist: Insist,
+    #[command(flatten)]
     remote: MountRemote,
 }
 
 pub fn run(args: &RestoreArgs) -> anyhow::Result<()> {
-    let client = args.remote.client()?;
+    let client = args.insist.apply(&args.remote.client()?);
     if args.list {
         return block_on(scheduled::list(&client));
     }

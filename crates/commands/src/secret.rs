@@ -11,7 +11,6 @@ mod find;
 mod get;
 mod history;
 mod import;
-mod layer_warning;
 pub(crate) mod omissions;
 mod precondition;
 mod put;
@@ -40,6 +39,7 @@ use self::precondition::Precondition;
 use crate::confirm::confirm;
 use crate::duration::format_secs;
 use crate::failure::with_hint;
+use crate::insist::Insist;
 use crate::output::{self, Format, line, or_dash, table, whole_secs};
 use crate::remote::{MountRemote, block_on};
 use crate::sources::Sources;
@@ -182,6 +182,8 @@ struct DeleteArgs {
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
+    insist: Insist,
+    #[command(flatten)]
     precondition: Precondition,
 }
 
@@ -299,8 +301,8 @@ fn input_mode(is_exact: bool) -> InputMode {
 }
 
 async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
-    let DeleteArgs { name, forever, version, dry_run, yes, precondition } = args;
-    let client = precondition.apply(client);
+    let DeleteArgs { name, forever, version, dry_run, yes, insist, precondition } = args;
+    let client = insist.apply(&precondition.apply(client));
     if let Some(version) = version {
         let message = format!("version {version} of {name}");
         confirm(*yes, &format!("The value of {message} will be permanently destroyed."), name)?;
@@ -332,9 +334,8 @@ async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
         true => format!("{message} will be permanently deleted, including all versions."),
         false => format!("{message} will be deleted. You can restore it with `secret undelete`."),
     };
-    // These inform a decision. The response to the change itself has the same warnings.
-    if *dry_run || !yes {
-        layer_warning::warn(&client, name).await;
+    if *dry_run || !yes || is_folder {
+        insist.check_removal(&client, name, names.iter().map(String::as_str)).await?;
     }
     if *dry_run {
         if !is_folder && find_secret(&client, name).await?.is_none() {

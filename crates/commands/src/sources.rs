@@ -36,7 +36,7 @@ pub(crate) use self::file::FileSource;
 pub(crate) use self::lease::{LeaseSource, has_leased_aws_keys};
 pub(crate) use self::offline::Parts;
 pub(crate) use self::options::{Named, SourceArgs};
-use self::resolver::{Layer, Plan, Reading};
+use self::resolver::{Layer, Plan, Reading, Recorded};
 use self::secrets::Secrets;
 pub(crate) use self::secrets::{Version, Versions};
 pub(crate) use self::unmasked::unmasked_note;
@@ -232,8 +232,7 @@ impl Sources {
             return;
         }
         self.expand |= plan.chosen().is_some_and(|record| record.expand);
-        let expanding = plan.followed().filter(|it| it.record.expand);
-        let names = expanding.flat_map(|it| it.layer_names().into_iter().chain([it.name.clone()]));
+        let names = plan.followed().flat_map(Recorded::expanded_names);
         self.expanded = names.map(|name| secrets.full_path(&name)).collect();
     }
 

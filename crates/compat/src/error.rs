@@ -38,6 +38,11 @@ pub(crate) fn reply(error: &RequestError) -> Reply {
         AppError::OtherVersion { .. } | AppError::Replaced | AppError::NoVersionExpected => {
             Reply::errors(400, code, &[CAS_MISMATCH])
         }
+        AppError::Rejected(ErrorCode::ForceRequired, _) => Reply::errors(
+            400,
+            code,
+            &[&format!("{text}; to do it anyway, send the header `X-Allow-Broken: true`")],
+        ),
         AppError::Conflict(_) | AppError::NotForced(_) => Reply::errors(400, code, &[&text]),
         AppError::External(_) => Reply::errors(500, code, &[&text]),
         _ => Reply::errors(status, code, &[&text]),

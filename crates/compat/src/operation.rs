@@ -96,7 +96,9 @@ operations! {
     ReadSubkeys           200 SecretVersions             kv::subkeys::read,
     /// Reads an environment with its layers and references, at `MOUNT/data/NAME`, `MOUNT/metadata/NAME` or `MOUNT/subkeys/NAME`.
     ReadResolved          200 SecretRead                 kv::resolved::read,
-    /// Refuses a change or a listing, and names the path of the stored secrets.
+    /// Lists the environments in a folder, at `MOUNT/metadata/FOLDER`.
+    ListResolved          200 SecretList                 kv::resolved::list,
+    /// Refuses a change, and names the path of the stored secrets.
     RefuseResolved        405 Unknown                    kv::resolved::refuse,
     /// Reads a secret.
     ReadValue             200 SecretRead                 kv::unversioned::read,

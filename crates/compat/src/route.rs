@@ -199,6 +199,7 @@ pub static ROWS: &[Row] = &[
     handler(List, "/v1/cubbyhole", O::ListSecrets),
     handler(List, "/v1/cubbyhole/{*}", O::ListSecrets),
     handler(Read, "/v1/sys/resolved/{*}", O::ReadResolved),
+    handler(List, "/v1/sys/resolved/{*}", O::ListResolved),
     handler(Read, "/v1/sys/internal/ui/groups", O::ListAllGroups),
     handler(Read, "/v1/sys/internal/ui/mounts", O::ListVisibleMounts),
     handler(Read, "/v1/sys/internal/ui/mounts/{*}", O::ReadMount),

@@ -28,7 +28,7 @@ mod table_revisions;
 pub mod token_index;
 
 pub use access_content::AccessRecord;
-pub use apply::{apply, preview};
+pub use apply::{apply, preview, preview_on};
 pub use bearer::{
     Authenticated, Bearer, BearerRefusal, ancestors, authenticate, find as find_bearer,
     find_live as find_live_bearer, service_token_live,

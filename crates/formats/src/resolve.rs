@@ -21,6 +21,7 @@ pub use self::problem::{Cause, Problem, ResolveError};
 pub use self::source::{Content, KEEP_CASE, Secret, Source};
 use crate::json::push_quoted;
 use crate::text::SecretBuffer;
+use crate::variable::is_restricted;
 
 /// How values are named.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -78,7 +79,7 @@ pub fn resolve<'a>(inputs: &Inputs<'a>) -> Result<Resolved<'a>, ResolveError> {
 /// Returns the environment as the JSON object of a read, or fails as [`resolve`] does.
 ///
 /// A value from a map has its stored key and JSON type, so that a program written for the stored map still finds it. A
-/// key that `run` refuses is therefore no error.
+/// key that `run` refuses is therefore no error, and one that is overridden under another spelling gets the new value.
 pub fn resolve_json(inputs: &Inputs<'_>) -> Result<Zeroizing<String>, ResolveError> {
     Ok(resolve(&Inputs { naming: Naming::KeysOfMaps, ..*inputs })?.to_json())
 }
@@ -90,6 +91,16 @@ pub fn resolve_json(inputs: &Inputs<'_>) -> Result<Zeroizing<String>, ResolveErr
 pub fn inspect<'a>(inputs: &Inputs<'a>, provided: &[&str]) -> (Resolved<'a>, Vec<Problem>) {
     let (merged, problems) = merge::with_problems(inputs);
     expand::with_problems(merged, provided, problems)
+}
+
+/// Whether expansion would change a value of this map, or fail on it.
+#[must_use]
+pub fn has_references(json: &str) -> bool {
+    // JSON can spell both characters as escapes.
+    (json.contains("${") || json.contains("\\u"))
+        && Content::Map(json).fields().is_ok_and(|mut fields| {
+            fields.any(|(_, bytes)| expand::template(&bytes, Treatment::Template).is_some())
+        })
 }
 
 /// Plaintext that is borrowed from a source, or zeroized on drop.
@@ -191,6 +202,17 @@ impl<'a> Resolved<'a> {
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&Variable<'a>> {
         self.variables.get(*self.positions.get(name)?)
+    }
+
+    /// Returns a problem for each variable that `run` refuses to take from a project's environment.
+    pub fn restricted(&self) -> impl Iterator<Item = Problem> {
+        let refused = self.variables.iter().filter(|variable| {
+            is_restricted(
+                &variable.name,
+                std::str::from_utf8(&variable.bytes).ok().filter(|_| !variable.is_broken),
+            )
+        });
+        refused.map(|it| Problem::of_field(&it.name, it.source, Cause::Restricted(it.name.to_string())))
     }
 
     /// Leaves out binary values, which only [`Naming::Keys`] allows.

@@ -2,12 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::http::{HeaderValue, StatusCode};
 use hyperion_vault_api::json;
-use hyperion_vault_api::layers::{
-    ENVIRONMENT_HEADER, EnvironmentLayers, EnvironmentRecord, LAYERS_HEADER, LAYERS_VERSION, LayerInfo,
-    LayersRequest, ProjectDetails,
-};
+use hyperion_vault_api::layers::{LayerInfo, LayersRequest, ProjectDetails};
 use hyperion_vault_api::material::MERGE_PATCH_MEDIA_TYPE;
 use hyperion_vault_api::projects::{
     DeleteProjectRequest, EnvironmentInfo, EnvironmentRename, PLAN_HEADER, ProjectChange, ProjectInfo,
@@ -17,11 +14,11 @@ use hyperion_vault_api::projects::{
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::identity::IdentityKind;
-use hyperion_vault_core::policy::{Principal, ProjectPermit, SecretPermit};
+use hyperion_vault_core::policy::{Principal, ProjectPermit};
 use hyperion_vault_pipeline::{Call, respond};
 use hyperion_vault_projects::{
-    Change, EnvironmentOfSecret, LayerSummary, LayersChange, Mode, NewEnvironment, OwnersChange,
-    ProjectSummary, Projects, PutProject, SettingsChange,
+    Change, LayerSummary, LayersChange, Mode, NewEnvironment, OwnersChange, ProjectSummary, Projects,
+    PutProject, SettingsChange,
 };
 
 use crate::HandlerResult;
@@ -155,54 +152,6 @@ pub(crate) async fn change_settings(projects: &Projects, call: &mut Call) -> Han
         .await
 }
 
-/// Returns the environment of the permit's secret, if the request asks for it.
-pub(crate) fn requested_environment(
-    projects: &Projects,
-    permit: &SecretPermit,
-    headers: &HeaderMap,
-) -> Result<Option<EnvironmentOfSecret>, AppError> {
-    // `false` only asks for the stored map.
-    let Some(version) = headers.get(LAYERS_HEADER).filter(|value| *value != "false") else { return Ok(None) };
-    let Some(found) = projects.environment_of(permit)? else { return Ok(None) };
-    // A client that ignored the prefix would give the login's variables other names.
-    match found.layers.iter().find(|layer| layer.prefix.is_some() && version != LAYERS_VERSION) {
-        Some(login) => Err(AppError::Conflict(format!(
-            "{}/{} has the login {} as a layer, which this client cannot merge; upgrade hyperion-vault",
-            found.project, found.environment, login.path
-        ))),
-        None => Ok(Some(found)),
-    }
-}
-
-/// Adds the headers that describe a secret's environment, and its layers if it has any.
-pub(crate) fn describe_environment(
-    found: EnvironmentOfSecret,
-    headers: &mut HeaderMap,
-) -> Result<(), AppError> {
-    let EnvironmentOfSecret { project, environment, id, layers, expand, mask, has_map, has_renames } = found;
-    let record = EnvironmentRecord {
-        project: project.clone(),
-        environment: environment.clone(),
-        id: id.map(|id| id.to_string()),
-        expand,
-        mask,
-        has_map,
-        has_renames,
-        ..EnvironmentRecord::default()
-    };
-    headers.insert(ENVIRONMENT_HEADER, json_header(serde_json::to_vec(&record))?);
-    if !layers.is_empty() {
-        let listed =
-            EnvironmentLayers { project, environment, layers: layers.into_iter().map(layer).collect() };
-        headers.insert(LAYERS_HEADER, json_header(serde_json::to_vec(&listed))?);
-    }
-    Ok(())
-}
-
-fn json_header(text: serde_json::Result<Vec<u8>>) -> Result<HeaderValue, AppError> {
-    HeaderValue::try_from(text.map_err(AppError::internal)?).map_err(AppError::internal)
-}
-
 pub(crate) async fn apply(
     projects: &Projects,
     permit: &ProjectPermit,
@@ -229,8 +178,10 @@ fn with_kinds(people: Vec<String>, groups: Vec<String>) -> Vec<(IdentityKind, St
     people.chain(groups.into_iter().map(|name| (IdentityKind::Group, name))).collect()
 }
 
-fn layer(LayerSummary { path, is_folder, is_lost, is_indirect, prefix }: LayerSummary) -> LayerInfo {
-    LayerInfo { path, is_folder, is_lost, is_indirect, prefix }
+pub(crate) fn layer(
+    LayerSummary { path, is_folder, is_lost, is_unlisted, is_indirect, prefix }: LayerSummary,
+) -> LayerInfo {
+    LayerInfo { path, is_folder, is_lost, is_unlisted, is_indirect, prefix }
 }
 
 fn details(project: ProjectSummary) -> ProjectDetails {

@@ -1,5 +1,6 @@
 //! Handlers for reading and writing secrets.
 
+mod environment;
 pub(crate) mod request;
 mod resolved;
 pub(crate) mod response;
@@ -11,13 +12,14 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use hyperion_vault_api::history::RollbackRequest;
-use hyperion_vault_api::layers::LAYERS_HEADER;
+use hyperion_vault_api::layers::{LAYERS_HEADER, LAYERS_VERSION, SOURCES_HEADER};
 use hyperion_vault_api::material::MERGE_PATCH_MEDIA_TYPE;
 use hyperion_vault_api::secrets::{
     BatchReadRequest, CreateSecretRequest, UpdateSecretRequest, VerifyAnswer, VerifyRequest,
 };
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::SecretMounts;
+use hyperion_vault_app::secrets::resolved::PlainForm;
 use hyperion_vault_app::secrets::{OpenedSecret, SecretChange, Secrets, VerifyOutcome};
 use hyperion_vault_audit::AccessEffect;
 use hyperion_vault_core::policy::{Action, Operation, SecretPermit};
@@ -29,7 +31,6 @@ use hyperion_vault_projects::Projects;
 
 pub(crate) use self::resolved::read as read_resolved;
 use self::sources::Sources;
-use crate::projects::{describe_environment, requested_environment};
 use crate::{HandlerResult, if_match, lookalike};
 
 pub(crate) async fn create(secrets: &Secrets, mounts: &SecretMounts, call: &mut Call) -> HandlerResult {
@@ -70,11 +71,23 @@ pub(crate) async fn read(secrets: &Secrets, projects: &Projects, call: &mut Call
     let name = request::parse_parameter(call)?;
     let permit = call.permit_read(&reader, &name)?;
     let (version, part) = request::parse_read(call)?;
-    if let Some(caller) = resolved::default_reader(secrets, &reader, &name, version, call)? {
+    let form = resolved::plain_form(secrets, &reader, &name, version, &call.headers).await?;
+    if form == PlainForm::Resolved {
         // Boxed, to keep the future of other reads small.
-        return Box::pin(resolved::respond(secrets, caller, name, version, part, call)).await;
+        return Box::pin(resolved::respond(secrets, &reader, name, version, part, call)).await;
     }
-    let environment = requested_environment(projects, &permit, &call.headers)?;
+    let merges = call.headers.get(LAYERS_HEADER).is_some_and(|value| value == LAYERS_VERSION);
+    if merges
+        && call.headers.contains_key(SOURCES_HEADER)
+        && version.is_none()
+        && matches!(part, request::Part::Whole)
+        && let Some(response) =
+            Box::pin(environment::sources(secrets, projects, &reader, &permit, call)).await?
+    {
+        return Ok(response);
+    }
+    let view = || projects.replica.view();
+    let environment = environment::requested(projects, view, &permit, &call.headers)?;
     let opened = match version {
         Some(number) if secrets.is_past(&name, number)? => {
             secrets.read_past(call.optional_principal()?.as_ref(), &name, number).await?
@@ -82,9 +95,11 @@ pub(crate) async fn read(secrets: &Secrets, projects: &Projects, call: &mut Call
         version => secrets.read(permit, version).await?,
     };
     call.confirm_reads(&reader, slice::from_ref(&name))?;
+    form.confirm(&opened.payload)?;
     // A value must not be merged with the layers or overrides of another environment that had its name.
     if call.headers.contains_key(LAYERS_HEADER)
-        && requested_environment(projects, &call.permit_read(&reader, &name)?, &call.headers)? != environment
+        && environment::requested(projects, view, &call.permit_read(&reader, &name)?, &call.headers)?
+            != environment
     {
         let message = "the environment was changed during the read; try again";
         return Err(AppError::unavailable(message, "concurrent change of a project").into());
@@ -93,7 +108,7 @@ pub(crate) async fn read(secrets: &Secrets, projects: &Projects, call: &mut Call
     call.audit.set_seen(opened.seen());
     let mut response = response::value(StatusCode::OK, opened)?;
     if let Some(environment) = environment {
-        describe_environment(environment, response.headers_mut())?;
+        environment::describe(environment, response.headers_mut())?;
     }
     Ok(response)
 }
@@ -222,10 +237,15 @@ pub(crate) async fn batch_read(secrets: &Secrets, call: &mut Call) -> HandlerRes
     let permits = names.iter().map(|name| call.permit_read(&reader, name)).collect::<Result<Vec<_>, _>>()?;
     let opened = secrets.read_batch(permits).await?;
     call.confirm_reads(&reader, &names)?;
-    let readers = names.iter().map(|name| resolved::default_reader(secrets, &reader, name, None, call));
-    let readers = readers.collect::<Result<Vec<_>, _>>()?;
-    if readers.iter().any(Option::is_some) {
-        return Box::pin(resolved::respond_to_batch(secrets, names, readers, opened, call)).await;
+    let mut is_resolved = Vec::with_capacity(names.len());
+    for (name, stored) in names.iter().zip(&opened) {
+        let form = resolved::plain_form(secrets, &reader, name, None, &call.headers).await?;
+        is_resolved.push(form == PlainForm::Resolved);
+        stored.as_ref().map_or(Ok(()), |stored| form.confirm(&stored.payload))?;
+    }
+    if is_resolved.contains(&true) {
+        return Box::pin(resolved::respond_to_batch(secrets, &reader, names, is_resolved, opened, call))
+            .await;
     }
     let versions: Vec<_> = opened.iter().map(|opened| Some(opened.as_ref()?.seen())).collect();
     let response = response::values(opened).await?;

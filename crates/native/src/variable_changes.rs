@@ -10,14 +10,15 @@ use hyperion_vault_api::variable_changes::{
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::secrets::VersionTag;
+use hyperion_vault_app::secrets::environment_check::refusal;
 use hyperion_vault_core::secret::VersionNumber;
 use hyperion_vault_core::variable_change::{ChangeId, Reason};
 use hyperion_vault_pipeline::query::{parse_flag, parse_limit};
 use hyperion_vault_pipeline::{Call, respond};
 use hyperion_vault_projects::Projects;
 use hyperion_vault_projects::variables::{
-    ChangeFailure, ChangeKind, Edit, EditKind, HistoryQuery, LayerEdit, LayerEditKind, ListedChange, Options,
-    Plan, ProjectFile, Scope, Value, VariableChange, Variables,
+    ChangeFailure, ChangeKind, EDITS_MAX, Edit, EditKind, HistoryQuery, LayerEdit, LayerEditKind,
+    ListedChange, Options, Plan, ProjectFile, Scope, Value, VariableChange, Variables,
 };
 
 use crate::HandlerResult;
@@ -43,6 +44,14 @@ pub(crate) async fn change(projects: &Projects, mounts: &SecretMounts, call: &mu
 /// This spends no use of the token, so it reports no conflict, which would tell whether a value equals a stored one.
 pub(crate) async fn check(projects: &Projects, call: &mut Call) -> HandlerResult {
     let (caller, request) = call.principal_with::<ChangeRequest>().await?;
+    if request.edits.is_empty() && (1..=EDITS_MAX).contains(&request.removals.len()) {
+        let names = request.removals.iter().map(|name| {
+            call.mount().name(name).map_err(|rule| AppError::Invalid(format!("a name in removals {rule}")))
+        });
+        let names = names.collect::<Result<Vec<_>, _>>()?;
+        let broken = variables(projects, call).check_removal(&caller, &Vec::from_iter(&names)).await?;
+        return if broken.is_empty() { Ok(respond::no_content()) } else { Err(refusal(&broken).into()) };
+    }
     let (mut edits, options) = parse_change(&request)?;
     // Any version will do for a map that requires check-and-set.
     edits.iter_mut().for_each(|edit| edit.seen = VersionTag::parse("0"));
@@ -103,6 +112,11 @@ fn variables<'a>(projects: &'a Projects, call: &Call) -> Variables<'a> {
 }
 
 fn parse_change(request: &ChangeRequest) -> Result<(Vec<Edit>, Options), AppError> {
+    if !request.removals.is_empty() {
+        return Err(AppError::Invalid(format!(
+            "only a check without edits takes removals, and at most {EDITS_MAX}"
+        )));
+    }
     if request.seen.keys().any(|map| request.edits.iter().all(|edit| edit.map != *map)) {
         return Err(AppError::Invalid("seen must name its maps as the edits do".to_owned()));
     }

@@ -3,11 +3,14 @@
 
 use std::sync::Arc;
 
+use axum::http::Method;
 use axum::http::header::HOST;
 use axum::http::uri::Authority;
+use hyperion_vault_api::layers::{ALLOW_BROKEN_HEADER, LAYERS_HEADER, STORED_FORM};
 use hyperion_vault_app::access::authentication::{Authenticator, LockoutGuard, ReadAuth, Reader};
 use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::replica::request;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Acl, Action, AdminPermit, Denied, Principal, ReviewPermit, SecretPermit};
 use hyperion_vault_core::state::Bearer;
@@ -43,7 +46,25 @@ impl Call {
             }
             None => self.guard.access.authenticate(self.token.as_ref(), self.client, &mut self.audit)?,
         };
-        Ok(self.check_parameters(self.in_mount(principal))?)
+        let principal = self.check_parameters(self.in_mount(principal))?;
+        if self.method != Method::GET {
+            self.describe_writer(&principal);
+        }
+        Ok(principal)
+    }
+
+    /// Tells the use cases how to check this request's writes to environments.
+    fn describe_writer(&self, principal: &Principal) {
+        let has = |header, value: &str| self.headers.get(header).is_some_and(|sent| sent == value);
+        if has(ALLOW_BROKEN_HEADER, "true") {
+            request::insist();
+        }
+        if has(LAYERS_HEADER, STORED_FORM) {
+            request::use_stored_form();
+        }
+        if self.is_read_address_allowed() {
+            request::set_reader(principal);
+        }
     }
 
     /// Whether `error` denies the caller something that a new login would allow.

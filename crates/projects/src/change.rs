@@ -1,7 +1,7 @@
 //! Carries out a [`Change`] to a project, in three phases:
 //!
 //! - Plan the change from the current state, and check that the state machine would accept it.
-//! - Check that the project's environments can still start, and encrypt the secrets that it writes, which may call the KMS.
+//! - Encrypt the secrets that it writes, and check that all environments can still start. Both may call the KMS.
 //! - Plan it again from the latest state, and commit everything in one log entry.
 //!
 //! If the second plan affects other secrets than the first, the change starts over.
@@ -89,24 +89,24 @@ impl Projects {
             .replica
             .check_state(|view| self.check_would_apply(plan_from(view, mode != Mode::Apply)?, view))
             .await?;
-        let checked = Box::pin(self.check_variables(permit, change, first.project.as_ref())).await?;
+        let mount = &permit.caller().mount;
+        let prepared =
+            self.secrets.prepare_steps(InternalCall, &first.secrets, mount, is_dry_run, audit).await?;
+        let expected = [prepared.as_slice(), first.commands.as_slice()].concat();
+        let checked = Box::pin(self.check_variables(permit, change, &first, &expected)).await?;
         let report = |plan| -> Result<ChangeReport, ChangeError> {
             let mut report = self.report(permit, plan)?;
             report.warnings.extend(checked.warnings.iter().cloned());
             Ok(report)
         };
-        let mount = &permit.caller().mount;
-        let prepared =
-            self.secrets.prepare_steps(InternalCall, &first.secrets, mount, is_dry_run, audit).await?;
         if is_dry_run {
             return report(first);
         }
         let records = first.secrets.iter().flat_map(|step| step.records(mount, &prepared, audit)).collect();
-        let expected = [prepared.as_slice(), first.commands.as_slice()].concat();
         // The state may have changed during a slow KMS call, so plan again and reuse only the ciphertexts.
         let replan = |view: &View| {
             let plan = plan_from(view, true)?;
-            if plan.secrets != first.secrets || !checked.holds(view, plan.project.as_ref())? {
+            if plan.secrets != first.secrets || !checked.holds(view, &plan)? {
                 return Err(ChangeError::Refused(Refusal::CopyIncomplete));
             }
             let commands: Vec<Command> = prepared.iter().chain(&plan.commands).cloned().collect();

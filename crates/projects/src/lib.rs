@@ -22,7 +22,6 @@ mod plan;
 mod previews;
 pub mod profile;
 mod put;
-mod references;
 mod rename;
 mod request_rule;
 mod reviewable;
@@ -43,6 +42,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::{Resolved, SecretMounts};
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::secrets::Secrets;
+use hyperion_vault_app::secrets::environment_check::{Stack, stacks_in};
 use hyperion_vault_app::state::grants::GrantVerifier;
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind};
@@ -150,6 +150,11 @@ impl Projects {
     /// Returns the projects of all mounts. A project whose row fails verification is omitted.
     pub fn all(&self, view: &View) -> Result<Arc<Vec<Project>>, AppError> {
         self.grants.projects(view)
+    }
+
+    /// Returns the environments of a project, each followed by its previews.
+    fn stacks(&self, view: &View, project: &Project) -> Result<Vec<Stack>, AppError> {
+        stacks_in(view, &self.grants, project, |_| true)
     }
 
     /// Returns the command that creates or replaces the project's record.

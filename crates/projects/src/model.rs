@@ -56,6 +56,8 @@ pub struct LayerSummary {
     pub is_folder: bool,
     /// Whether it is deleted, or is not shared any more.
     pub is_lost: bool,
+    /// Whether it is lost because only another layer lists it.
+    pub is_unlisted: bool,
     /// Whether the environment has it only because one of its other layers does.
     pub is_indirect: bool,
     /// Set for a login, whose variables are `PREFIX_USERNAME` and `PREFIX_PASSWORD`.
@@ -71,6 +73,8 @@ pub struct EnvironmentOfSecret {
     pub id: Option<EnvironmentId>,
     pub layers: Vec<LayerSummary>,
     pub expand: bool,
+    /// The layers that another project expands, if `expand` is off.
+    pub expanded: Vec<String>,
     pub mask: bool,
     /// Whether the variables come from the environment's map, even if that is missing, and not from the secrets below
     /// it.

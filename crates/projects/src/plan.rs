@@ -93,12 +93,8 @@ impl<'a, 'c> Planner<'a, 'c> {
                 Some(self.rename_environment(existing()?, name, to)?)
             }
             Change::Rename { environment: None, to } => Some(self.rename_project(existing()?, to)?),
-            Change::Delete { environment, keep_secrets, allow_broken } => {
-                let left = self.delete(existing()?, environment.as_deref(), *keep_secrets)?;
-                if let Some(project) = &left {
-                    self.check_deleted_logins(project, *allow_broken)?;
-                }
-                left
+            Change::Delete { environment, keep_secrets, .. } => {
+                self.delete(existing()?, environment.as_deref(), *keep_secrets)?
             }
             Change::Undelete { environment, allow_broken } => {
                 Some(self.undelete(before.clone(), environment, *allow_broken)?)

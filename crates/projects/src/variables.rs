@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
+pub use hyperion_vault_app::secrets::environment_check::{BrokenEnvironment, BrokenReference};
 use hyperion_vault_app::secrets::environments::project_row;
 pub use hyperion_vault_app::secrets::variable_map::Value;
 use hyperion_vault_app::state::replica::request::{self, Basis};
@@ -43,7 +44,6 @@ pub use self::model::{
 };
 use self::undo::FoundChange;
 use crate::Projects;
-pub use crate::references::{BrokenEnvironment, BrokenReference};
 
 pub const EDITS_MAX: usize = 10_000;
 /// How long to plan again while other nodes change the same maps.

@@ -11,11 +11,13 @@ use serde::de::IgnoredAny;
 use serde_json::json;
 use zeroize::Zeroizing;
 
+use super::layers::parse_header;
 use super::{ApiRequest, Client, ClientError, Path, header, read_json, read_list, write};
 use crate::history::{
     CopyRequest, DeletedSecret, Material, RelocateRequest, RollbackRequest, SecretMaterial, UndeleteRequest,
     VersionEntry,
 };
+use crate::layers::{SOURCES_HEADER, SourceList};
 use crate::secrets::{Kind, SecretMetadata};
 use crate::text::SecretText;
 use crate::time::parse_rfc3339;
@@ -62,11 +64,32 @@ fn decode(base64: &SecretText) -> Result<Zeroizing<Vec<u8>>, ClientError> {
 
 #[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
 impl Client {
-    /// Selects whether every read gives a secret as it is stored. Otherwise a token that was issued to read an environment
-    /// gets that as from [`Client::read_resolved`].
+    /// Selects whether environments are read and written in their stored form. Otherwise a read of one with layers or
+    /// references gives what [`Client::read_resolved`] does, and a write of its whole map is refused.
     #[must_use]
     pub fn reading_stored(self, reads_stored: bool) -> Client {
         Client { reads_stored, ..self }
+    }
+
+    /// Selects whether writes are made even if an environment then cannot start.
+    #[must_use]
+    pub fn allowing_broken(self, allows_broken: bool) -> Client {
+        Client { allows_broken, ..self }
+    }
+
+    /// Like [`Client::read_secret`]. If the client has a [handler](Client::on_environment) and `name` is an environment, it
+    /// gives all secrets that supply that, from one state. Each comes with whether its variable keeps the case of its name.
+    pub async fn read_sources(&self, name: &str) -> Result<Vec<(SecretMaterial, bool)>, ClientError> {
+        let at = self.locate(name).await?;
+        let asking = Client { reads_sources: true, ..at.client.clone() };
+        let response = asking.execute(ApiRequest::read(at.secret()?)).await?;
+        let Some(SourceList { keep_case }) = parse_header(&response, SOURCES_HEADER)? else {
+            return Ok(vec![(at.named(parse_secret(response).await?), false)]);
+        };
+        let secrets = read_json::<Vec<SecretResponse>>(response).await?.into_iter().enumerate();
+        secrets
+            .map(|(position, it)| Ok((at.named(it.into_material(None)?), keep_case.contains(&position))))
+            .collect()
     }
 
     /// `GET /v1/secrets/{name}` for any format. Reading a past version requires a token.

@@ -59,7 +59,10 @@ fn environment_of(response: &Response) -> Result<Option<EnvironmentRecord>, Clie
     })
 }
 
-fn parse_header<T: DeserializeOwned>(response: &Response, name: &str) -> Result<Option<T>, ClientError> {
+pub(super) fn parse_header<T: DeserializeOwned>(
+    response: &Response,
+    name: &str,
+) -> Result<Option<T>, ClientError> {
     let parsed = response.headers().get(name).map(|value| serde_json::from_slice(value.as_bytes()));
     parsed.transpose().map_err(|_| ClientError::Unreadable)
 }

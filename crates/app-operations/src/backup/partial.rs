@@ -14,19 +14,19 @@ use hyperion_vault_app::failpoint::reached;
 use hyperion_vault_app::keys::envelope::Envelopes;
 use hyperion_vault_app::limits::rate_limits::meter;
 use hyperion_vault_app::progress;
+use hyperion_vault_app::state::replica::{ChangeError, request::notify};
 use hyperion_vault_app::state::scan::Scan;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::{MOVED_BYTES_MAX, PREFIX_RESTORE_SECRETS_MAX};
 use hyperion_vault_core::name::{Author, SecretName};
 use hyperion_vault_core::policy::Principal;
-use hyperion_vault_core::project::{Place, Project, Reach};
 use hyperion_vault_core::secret::{Secret, SecretId};
-use hyperion_vault_core::state::command::SwitchRestore;
+use hyperion_vault_core::state::command::{StageRecords, SwitchRestore};
 use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::table::restore::RestoreId;
 use hyperion_vault_core::state::table::secrets;
-use hyperion_vault_core::state::{Refusal, Rows};
+use hyperion_vault_core::state::{Command, Refusal, Rows};
 
 use self::merge::{BackedUpSecret, Merger};
 use super::check::CheckedBackup;
@@ -41,14 +41,46 @@ const CONCURRENT_SECRETS: usize = 8;
 const COMPARING: &str = "comparing secrets";
 
 /// What a partial restore changes.
-pub(super) struct PartialPlan {
-    pub(super) secrets: Difference,
+struct PartialPlan {
+    secrets: Difference,
     records: Vec<ContentRecord>,
     /// See [`SwitchRestore::merges_with`].
     merges_with: [u8; 32],
 }
 
+impl PartialPlan {
+    fn names(&self) -> Vec<SecretName> {
+        self.records.iter().filter_map(as_secret).map(|secret| secret.name.visible()).collect()
+    }
+}
+
 impl Backups {
+    /// Returns what a restore would change, or fails as it would.
+    pub(super) async fn preview_part(
+        &self,
+        checked: &CheckedBackup,
+        caller: &Principal,
+        request: &RestoreRequest,
+    ) -> Result<Difference, AppError> {
+        let plan = self.plan_part(checked, request, None).await?;
+        let names = plan.names();
+        let id = self.new_id();
+        let switch =
+            SwitchRestore { id, chunks: 1, caller: caller.fingerprint, merges_with: Some(plan.merges_with) };
+        let stage = StageRecords { id, chunk: 0, records: plan.records };
+        let commands =
+            [request.begin_command(id), Command::StageRecords(stage), Command::SwitchRestore(switch)];
+        match self.dependencies.replica.check_write(&commands, &names).await {
+            Ok(_) => {}
+            Err(ChangeError::Failed(refusal @ AppError::Rejected(..))) => return Err(refusal),
+            // For example, a value needs a branch key that only the restore itself would install.
+            Err(_) => notify(
+                "cannot tell whether every environment could still start; the restore checks that again",
+            ),
+        }
+        Ok(plan.secrets)
+    }
+
     pub(super) async fn restore_part(
         &self,
         checked: &CheckedBackup,
@@ -65,7 +97,9 @@ impl Backups {
             self.begin(id, &checked.verified, request).await?;
             let switched = self.stage_part(id, checked, plan, caller, audit).await;
             match self.abandon_on_error(id, switched).await {
-                Err(error) if error == Refusal::CopyIncomplete.into() => {}
+                Err(error)
+                    if [Refusal::CopyIncomplete.into(), Refusal::SettingsChanged.into()].contains(&error) => {
+                }
                 result => return result,
             }
         }
@@ -88,16 +122,20 @@ impl Backups {
         self.refuse_shared_paths(&plan.records)?;
         self.prepare(id, checked).await?;
         progress::report(STAGING, 0, None);
+        let names = plan.names();
         let chunks = self.stage_records(id, 0, plan.records).await?;
         self.rewind_staged(id, checked.verified.header.time).await?;
         reached("restore", "staged").await;
         // Check the environments again. Renames are refused during staging, but one may have been under way when it began.
         self.refuse_other_environment(&checked.environments, self.is_own(&checked.verified)?)?;
         let merges_with = Some(plan.merges_with);
-        self.switch(SwitchRestore { id, chunks, caller: caller.fingerprint, merges_with }, audit).await
+        let switch = SwitchRestore { id, chunks, caller: caller.fingerprint, merges_with };
+        let revision =
+            self.dependencies.replica.check_write(&[Command::SwitchRestore(switch.clone())], &names).await?;
+        self.switch(switch, revision, audit).await
     }
 
-    pub(super) async fn plan_part(
+    async fn plan_part(
         &self,
         checked: &CheckedBackup,
         request: &RestoreRequest,
@@ -123,7 +161,6 @@ impl Backups {
         let live = live_secrets(&*view, request)?;
         let restored = backed_up.iter().map(|old| &old.secret).filter(|secret| secret.hidden.is_none());
         let restored = BTreeMap::from_iter(restored.map(|secret| (secret.name.clone(), secret.id)));
-        refuse_lost_layers(&dependencies.grants.projects(&view)?, &live, &restored, request)?;
         // The values are not disclosed, so they count towards no rate limit.
         let (mut secrets, records) =
             meter::scope(None, compare(&merger, backed_up, &live, &restored)).await?;
@@ -144,34 +181,6 @@ impl Backups {
         let mut restored = records.iter().filter_map(as_secret).filter(|secret| secret.hidden.is_none());
         restored.try_for_each(|secret| replica.check_path_is_unshared(&view, &secret.name, Some(secret)))
     }
-}
-
-/// Refuses to restore an environment and delete one of its layers, which would keep it from starting.
-fn refuse_lost_layers(
-    projects: &[Project],
-    live: &BTreeMap<SecretName, Secret>,
-    restored: &BTreeMap<SecretName, SecretId>,
-    request: &RestoreRequest,
-) -> Result<(), AppError> {
-    let is_restored = |place: &Place| restored.keys().any(|name| place.contains(name));
-    let is_lost = |layer: &&Place| {
-        request.covers_name(&layer.path)
-            && !is_restored(layer)
-            && live.keys().any(|name| layer.contains(name))
-    };
-    let reaches = projects.iter().flat_map(|project| {
-        project.environments.iter().filter_map(|environment| project.reach(environment, projects).ok())
-    });
-    for Reach { own, layers } in reaches {
-        if let Some(layer) = layers.iter().find(is_lost).filter(|_| is_restored(&own)) {
-            return Err(AppError::Conflict(format!(
-                "the restore would delete {}, which the backup lacks and {} needs as a layer, so nothing was changed. \
-                 Restore a prefix without it, or first remove the layer with `project layer --remove`",
-                layer.path, own.path
-            )));
-        }
-    }
-    Ok(())
 }
 
 /// Returns the changes by qualified name, and the records that make them.

@@ -15,7 +15,7 @@ use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::{STAGED_BYTES_MAX, STAGED_RECORDS_MAX};
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::state::command::{
-    AbandonRestore, EngineCommand, SetEnginePause, StageRecords, SwitchRestore, TimeCommand,
+    AbandonRestore, Conditional, EngineCommand, SetEnginePause, StageRecords, SwitchRestore, TimeCommand,
 };
 use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::table::restore::{self, RestoreId};
@@ -123,7 +123,7 @@ impl Backups {
         progress::report("comparing the backup with the current data", 0, None);
         let header = checked.verified.header.clone();
         let kinds = if request.prefix.is_some() {
-            BTreeMap::from([(Kind::Secrets, self.plan_part(&checked, request, None).await?.secrets)])
+            BTreeMap::from([(Kind::Secrets, self.preview_part(&checked, caller, request).await?)])
         } else {
             plan(checked, self.dependencies.clone(), request.clone(), caller.clone()).await?
         };
@@ -303,7 +303,7 @@ impl Backups {
         }
         let before = self.dependencies.replica.view();
         let switch = SwitchRestore { id, chunks, caller: caller.fingerprint, merges_with: None };
-        let switched = self.switch(switch, audit).await;
+        let switched = self.switch(switch, None, audit).await;
         if self.is_switched(id)? {
             announce_kept_out(&kept_out);
             warn_about_readmitted(before, self.dependencies.replica.view(), is_own).await;
@@ -314,11 +314,16 @@ impl Backups {
     pub(super) async fn switch(
         &self,
         switch: SwitchRestore,
+        settings_revision: Option<u64>,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let SwitchRestore { id, chunks, .. } = switch;
         self.dependencies.replica.record_rights(Command::SwitchRestore(switch.clone()), audit).await?;
-        let switched = self.step(Command::SwitchRestore(switch)).await;
+        let mut command = Command::SwitchRestore(switch);
+        if settings_revision.is_some() {
+            command = Command::Conditional(Conditional { settings_revision, ..command.into() });
+        }
+        let switched = self.step(command).await;
         if switched.is_ok() {
             tracing::warn!(chunks, "restore activated");
         }

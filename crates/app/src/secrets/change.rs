@@ -17,7 +17,9 @@ use tokio::time::Instant;
 use super::key_timeout::KeyTimeout;
 use super::next_payload::{ValueSource, check_earlier};
 use super::read::is_generated;
-use super::{CONFLICT_RETRY_TIMEOUT, ExpectedVersion, NewSecret, OpenedSecret, SecretChange, Secrets};
+use super::{
+    CONFLICT_RETRY_TIMEOUT, ExpectedVersion, NewSecret, NewSecretValue, OpenedSecret, SecretChange, Secrets,
+};
 use crate::error::AppError;
 use crate::ports::View;
 use crate::state::replica::{ChangeError, request};
@@ -37,6 +39,7 @@ impl Secrets {
         let kms_timeout = KeyTimeout::begin();
         let _lock = kms_timeout.lock(&self.replica, name).await?;
         self.replica.check_state(|view| check_name_available(view, name)).await?;
+        self.refuse_write_back(name).await?;
         let is_supplied = new.is_supplied();
         let format = new.payload.format();
         let payload = new
@@ -87,6 +90,9 @@ impl Secrets {
         };
         let kms_timeout = KeyTimeout::begin();
         let _lock = kms_timeout.lock(&self.replica, name).await?;
+        if matches!(change.payload, Some(ValueSource::Given(NewSecretValue::Map(_)))) {
+            self.refuse_write_back(name).await?;
+        }
         let lacks_version = change.is_unconditional_write();
         let reminder = self.date_reminder(name, &change)?;
         let updated = self.update_with_metadata(name, &change, lacks_version, kms_timeout, audit).await?;
@@ -231,6 +237,12 @@ impl Secrets {
         if lacks_version && self.requires_check_and_set(name)? {
             let message = "check-and-set is required for this secret (cas_required): send its current version in If-Match";
             return Err(AppError::Rejected(ErrorCode::VersionRequired, message.to_owned()).into());
+        }
+        let is_patch = matches!(change.payload, Some(ValueSource::Patch(_)));
+        if let Some(expected) = &change.expected_version
+            && !(is_patch && self.is_at_resolved_version(view, name, expected)?)
+        {
+            expected.check(&secret)?;
         }
         change.check_against(&secret)?;
         if let Some(ValueSource::Earlier(number) | ValueSource::EarlierKey { number, .. }) = &change.payload {

@@ -146,10 +146,7 @@ impl Secrets {
                     Command::Conditional(Conditional { expected: Some((&secret).into()), ..command.into() });
             }
             match self.replica.change(command, audit).await {
-                Ok(_) => {
-                    environments::warn_of_removal(&self.replica.view(), name);
-                    return Ok(());
-                }
+                Ok(_) => return Ok(()),
                 Err(error) if error.is_race() && Instant::now() < deadline => {}
                 Err(other) => return Err(other.into()),
             }

@@ -1,4 +1,4 @@
-//! Tells a caller what stays behind when a command on secrets deletes, moves or undeletes a project's environment.
+//! Finds the project of a secret, and tells a caller what stays behind when a command on secrets moves or undeletes a project's environment.
 //!
 //! A notice follows the change, so a failed check must not fail the request. The project's row is not verified, because
 //! a notice grants nothing.
@@ -32,33 +32,6 @@ pub fn project_row(view: &View, name: &SecretName) -> Result<Option<StoredSettin
 
 pub fn can_be_undeleted(view: &View, name: &SecretName) -> Result<bool, AppError> {
     Ok(!secrets::deleted_by_name(&**view, name, None, 1)?.is_empty())
-}
-
-/// `name` has been deleted or moved away.
-pub(super) fn warn_of_removal(view: &View, name: &SecretName) {
-    let Some(project) = project_of(view, name) else { return };
-    let Some(environment) = project.environment_at(name) else { return };
-    let Ok(path) = project.path_of(&environment.name) else { return };
-    if secrets::exists(&**view, &path).unwrap_or(true) || (environment.previews.is_some() && path != *name) {
-        return;
-    }
-    if has_folder_variables(view, environment, &path) {
-        if path == *name {
-            request::notify(change_to_folder(view, &path));
-        }
-        return;
-    }
-    if project.is_layer(environment) {
-        request::notify(format!(
-            "{path} was a layer; programs that inherit it will fail to start until it is back, or an owner removes the \
-             layer"
-        ));
-    }
-    request::notify(format!(
-        "the environment {path} has no variables now; its {} stay under that name until it is back or an owner runs \
-         `env delete`. To move them too, put it back and use `env rename`",
-        dependents(environment)
-    ));
 }
 
 /// `name` has been moved or copied to its place.
@@ -112,35 +85,4 @@ pub(super) fn warn_of_undeletion(view: &View, secret: &Secret) {
 fn project_of(view: &View, name: &SecretName) -> Option<Project> {
     let ClusterSetting::Project(project) = project_row(view, name).ok()??.setting else { return None };
     Some(*project)
-}
-
-/// Previews don't count, because they only add to the variables of the map.
-fn has_folder_variables(view: &View, environment: &Environment, path: &SecretName) -> bool {
-    let scope = secrets::Scope { mount: path.mount(), prefix: &format!("{path}/") };
-    environment.is_folder
-        && environment.previews.is_none()
-        && !secrets::page(&**view, scope, None, 1).is_ok_and(|page| page.is_empty())
-}
-
-/// The record does not say that an environment had a map as well as its folder, so nothing can warn later.
-fn change_to_folder(view: &View, path: &SecretName) -> String {
-    let programs = format!("programs that use or inherit the environment {path}");
-    let other_values = format!("get the values of the folder {path}/ instead of those of its map");
-    match can_be_undeleted(view, path) {
-        Ok(true) => format!(
-            "{programs} will fail to start until the deleted map is back. Once it is purged, they {other_values}; to \
-             switch now, use `secret undelete` and then `secret delete --forever`"
-        ),
-        Ok(false) | Err(_) => format!("{programs} now {other_values}"),
-    }
-}
-
-fn dependents(environment: &Environment) -> String {
-    let optional = [
-        (environment.layers.is_some(), ", layers"),
-        (environment.shared_with.is_some(), ", shares"),
-        (environment.previews.is_some(), ", previews"),
-    ];
-    let others: String = optional.into_iter().filter_map(|(has, words)| has.then_some(words)).collect();
-    format!("roles ({}, {}){others} and personal overrides", environment.write_role, environment.read_role)
 }

@@ -77,6 +77,7 @@ impl Secrets {
             return Ok(());
         }
         let secret = secrets::get(&*view, name)?.ok_or(Refusal::SecretNotFound)?;
+        change.expected_version.as_ref().map_or(Ok(()), |expected| expected.check(&secret))?;
         change.check_against(&secret)?;
         if secret.format != SecretFormat::Map {
             return Err(invalid(ExpiryError::NoSuchKey));

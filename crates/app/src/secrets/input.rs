@@ -483,9 +483,6 @@ impl SecretChange {
 
     /// Validates the change against the current secret.
     pub(super) fn check_against(&self, secret: &Secret) -> Result<(), AppError> {
-        if let Some(expected) = &self.expected_version {
-            expected.check(secret)?;
-        }
         let kind = self.kind.unwrap_or(secret.kind);
         if self.kind == Some(SecretKind::Automatic) {
             if secret.format == SecretFormat::Map {

@@ -103,6 +103,7 @@ impl Secrets {
             }
             ValueSource::Given(payload) => payload.carry_over(None),
             ValueSource::Patch(patch) => {
+                Box::pin(self.refuse_removal_of_inherited(view, &secret.name, patch)).await?;
                 Ok(SecretPayload::Map(patch.merged_into(&self.current_map(view, secret).await?)?))
             }
             ValueSource::Keys(changes) => {

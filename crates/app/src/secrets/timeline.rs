@@ -12,7 +12,6 @@ use hyperion_vault_core::secret::{Secret, VersionNumber};
 use hyperion_vault_core::state::table::{changes, secrets, versions};
 use hyperion_vault_core::state::{Rows, StateFault};
 use hyperion_vault_core::target::TargetRoles;
-use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::watch::{Change, ChangeKind, LayerForm, Layering};
 use hyperion_vault_crypto::SecretPayload;
 use hyperion_vault_formats::resolve::{self, Inputs, Problem, Resolved};
@@ -34,10 +33,6 @@ pub struct RecentChanges {
     entries: Vec<Change>,
     /// The sequence numbers of the entries with which moved secrets arrived.
     arrivals: BTreeSet<u64>,
-    /// The time of the latest entry for each name.
-    names: BTreeMap<SecretName, Timestamp>,
-    /// The start that was asked for, which may precede `after`.
-    wanted: u64,
 }
 
 /// The entries of one command that concern an environment.
@@ -60,7 +55,6 @@ pub struct Timeline<'a> {
 
 /// The decrypted sources of an environment at one moment.
 pub struct Moment {
-    expands: bool,
     pub sources: Vec<OpenedSource>,
 }
 
@@ -71,26 +65,9 @@ impl RecentChanges {
         let oldest = bounds.trimmed.max(bounds.restored).max(bounds.last.saturating_sub(ENTRIES_MAX));
         let after = wanted.max(oldest).min(bounds.last);
         let entries = changes::range(rows, after, bounds.last)?;
-        let names = entries.iter().map(|entry| (entry.name.clone(), entry.at)).collect();
-        let mut log = RecentChanges { after, entries, arrivals: BTreeSet::new(), names, wanted };
+        let mut log = RecentChanges { after, entries, arrivals: BTreeSet::new() };
         log.follow_moves();
         Ok(log)
-    }
-
-    /// Reads again from `wanted` if that is earlier. `rows` must be the same.
-    pub(super) fn extend_back(&mut self, rows: &dyn Rows, wanted: u64) -> Result<(), StateFault> {
-        if wanted < self.wanted {
-            *self = RecentChanges::read(rows, wanted)?;
-        }
-        Ok(())
-    }
-
-    /// Whether an entry names the source, or a secret in it, at `since` or later.
-    pub(super) fn touches(&self, source: &Source, since: Timestamp) -> bool {
-        let near = self.names.range(&source.path..);
-        let mut near =
-            near.take_while(|(name, _)| name.as_qualified().starts_with(source.path.as_qualified()));
-        near.any(|(name, at)| *at >= since && supplies(source, name))
     }
 
     fn follow_moves(&mut self) {
@@ -153,7 +130,7 @@ pub fn layering(project: &Project, layers: &[Source]) -> Layering {
         Form::Folder => LayerForm::Folder,
         Form::Login { prefix } => LayerForm::Login(prefix.clone()),
         Form::Lost(Loss::Missing) => LayerForm::Missing,
-        Form::Lost(Loss::Withdrawn) => LayerForm::Withdrawn,
+        Form::Lost(Loss::Withdrawn | Loss::Unlisted) => LayerForm::Withdrawn,
     };
     let layers = layers.iter().map(|source| (source.path.clone(), form(source))).collect();
     Layering { expands: project.expand.is_some(), layers }
@@ -167,14 +144,14 @@ fn source((path, form): &(SecretName, LayerForm)) -> Source {
         LayerForm::Missing => Form::Lost(Loss::Missing),
         LayerForm::Withdrawn => Form::Lost(Loss::Withdrawn),
     };
-    Source { path: path.clone(), form }
+    Source { path: path.clone(), form, expands: false }
 }
 
 /// Whether a change to `name` can change what `source` supplies. A missing source may have been a folder.
 fn supplies(source: &Source, name: &SecretName) -> bool {
     match source.form {
-        Form::Lost(Loss::Withdrawn) => false,
-        Form::Lost(Loss::Missing) => Source { path: source.path.clone(), form: Form::Folder }.contains(name),
+        Form::Lost(Loss::Withdrawn | Loss::Unlisted) => false,
+        Form::Lost(Loss::Missing) => Source { form: Form::Folder, ..source.clone() }.contains(name),
         Form::Map | Form::Login { .. } | Form::Folder => source.contains(name),
     }
 }
@@ -266,11 +243,12 @@ impl<'a> Timeline<'a> {
             return Ok(None);
         }
         for source in &mut opened {
+            source.source.expands = layering.expands;
             if !secrets.rewind(view, source, &later).await? {
                 return Ok(None);
             }
         }
-        Ok(Some(Moment { expands: layering.expands, sources: opened }))
+        Ok(Some(Moment { sources: opened }))
     }
 }
 
@@ -323,7 +301,7 @@ impl Moment {
         mount: &str,
         examine: impl FnOnce(&Resolved<'_>, &[Problem]) -> T,
     ) -> Result<T, AppError> {
-        let sources = resolved::inputs(&self.sources, self.expands)?;
+        let sources = resolved::inputs(&self.sources)?;
         let (variables, problems) = resolve::inspect(&Inputs::new(mount, &sources), &[]);
         Ok(examine(&variables, &problems))
     }

@@ -14,6 +14,7 @@ use hyperion_vault_core::state::{Command, Refusal};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::SecretPayload;
 
+use super::resolved::is_resolved_version;
 use super::{OpenedSecret, Secrets};
 use crate::error::AppError;
 use crate::limits::memory;
@@ -186,6 +187,10 @@ impl Secrets {
     ) -> Result<(), AppError> {
         if numbers.len() > COMMAND_ITEMS_MAX {
             return Err(AppError::Invalid(format!("specify at most {COMMAND_ITEMS_MAX} versions")));
+        }
+        if numbers.iter().any(|number| is_resolved_version(*number)) {
+            let message = "this is the version of a resolved environment; name a version of its stored map";
+            return Err(AppError::Invalid(message.to_owned()));
         }
         let name = permit.name_for(match change {
             VersionsChange::Delete => Operation::DeleteVersions,

@@ -6,6 +6,7 @@ pub mod request;
 mod sealed_records;
 mod shared_logins;
 mod time;
+mod write_check;
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -28,6 +29,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use self::request::Basis;
 use self::time::Settling;
+pub(crate) use self::write_check::WriteCheck;
 use crate::error::{AppError, Unavailability};
 use crate::ports::{Consensus, KmsFinding, ProposeError, View};
 use crate::secrets::login_secrets::check_logins_stay;
@@ -53,6 +55,9 @@ pub struct Replica {
     settling: Settling,
     name_locks: Vec<Mutex<()>>,
     grants_lock: Mutex<()>,
+    write_check: OnceLock<Box<dyn WriteCheck>>,
+    /// Serializes this node's writes that were checked together with other secrets.
+    exclusive_lock: Mutex<()>,
     prepared: OnceLock<()>,
     grants: OnceLock<Arc<GrantVerifier>>,
     level_seen: AtomicU32,
@@ -131,6 +136,8 @@ impl Replica {
             settling: Settling::default(),
             name_locks: (0..NAME_LOCKS).map(|_| Mutex::new(())).collect(),
             grants_lock: Mutex::new(()),
+            write_check: OnceLock::new(),
+            exclusive_lock: Mutex::new(()),
             prepared: OnceLock::new(),
             grants: OnceLock::new(),
             level_seen: AtomicU32::new(FIRST_FEATURE_LEVEL),
@@ -312,7 +319,7 @@ impl Replica {
         guard
     }
 
-    /// Previews, audits and proposes a command. A concurrent change can make the outcome differ from the preview, so
+    /// Previews, [checks](write_check), audits and proposes a command. A concurrent change can make the outcome differ from the preview, so
     /// the caller must finish the audit context with the actual result. A refused command changes nothing.
     ///
     /// The future is boxed, so that it is not compiled again in every crate and caller.
@@ -321,7 +328,12 @@ impl Replica {
         command: Command,
         audit: &'a mut AuditContext,
     ) -> BoxFuture<'a, Result<Effect, ChangeError>> {
-        Box::pin(self.audit_and_propose(command, audit))
+        let names = command.written_names();
+        match self.supplies_variables(&names) {
+            Ok(false) => Box::pin(self.audit_and_propose(command, audit)),
+            Ok(true) => Box::pin(self.check_and_propose(command, names, audit)),
+            Err(error) => Box::pin(std::future::ready(Err(error.into()))),
+        }
     }
 
     async fn audit_and_propose(

@@ -91,6 +91,7 @@ impl Outline {
             poll_within: self.is_from_engine.then_some(Duration::MAX),
             prefix,
             has_references: false,
+            layers: None,
         })
     }
 }

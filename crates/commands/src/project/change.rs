@@ -5,7 +5,6 @@ use std::sync::{Arc, OnceLock};
 use anyhow::ensure;
 use clap::Args;
 use hyperion_vault_api::client::{Client, ClientError};
-use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_api::projects::ProjectChange;
 
 use crate::confirm::confirm;
@@ -37,7 +36,7 @@ impl ChangeOptions {
         let mut sender = client.clone();
         if let Some(word) = word.filter(|_| !self.yes && !self.dry_run) {
             let (previewer, digest) = keeping_plan(client);
-            let preview = send(&previewer, true).await.map_err(explain)?;
+            let preview = send(&previewer, true).await.map_err(with_upgrade_hint)?;
             preview.steps.iter().for_each(|step| report_error(&printable(&format!("will {step}"))));
             shown = warnings(&preview);
             shown.iter().for_each(|warning| report_error(warning));
@@ -54,7 +53,7 @@ impl ChangeOptions {
                 }
             }
         }
-        let change = send(&sender, self.dry_run).await.map_err(explain)?;
+        let change = send(&sender, self.dry_run).await.map_err(with_upgrade_hint)?;
         report_new_warnings(&change, &shown);
         self.print(&change)?;
         Ok(!self.dry_run)
@@ -67,14 +66,6 @@ impl ChangeOptions {
             (false, false) => steps(change),
         })
     }
-}
-
-/// Adds the way to insist to the refusal of a change that would stop an environment from starting.
-pub(super) fn explain(error: ClientError) -> anyhow::Error {
-    if error.has_code(ErrorCode::ForceRequired) {
-        return anyhow::anyhow!("{error}\nto make the change anyway, pass --allow-broken");
-    }
-    with_upgrade_hint(error)
 }
 
 /// Returns a client for one dry run, and the place where it leaves the digest of the plan.

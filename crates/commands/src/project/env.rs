@@ -4,7 +4,6 @@ mod audience;
 mod change;
 mod check;
 mod copy;
-mod guard;
 mod history;
 mod import;
 mod layers;
@@ -24,8 +23,7 @@ use clap::{Args, Subcommand};
 use hyperion_vault_api::client::Client;
 use hyperion_vault_core::variable_change::ChangeId;
 
-pub(crate) use self::change::{BrokenChange, edits_between, set_edit};
-pub(crate) use self::guard::Guard;
+pub(crate) use self::change::{BrokenChange, edits_between};
 use self::lifecycle::Lifecycle;
 use super::{Project, Purpose, parse_selection, suggest_environment};
 use crate::failure::UsageError;

@@ -23,6 +23,7 @@ use super::{Project, overview, parse_environment, temporary};
 use crate::admin::access::kept::{EndKept, Loss, Lost};
 use crate::duration::parse_secs;
 use crate::failure::{report_notice, with_hint, with_upgrade_hint};
+use crate::insist::Insist;
 use crate::output::{self, Format, printable};
 use crate::remote::{MountRemote, block_on};
 
@@ -195,6 +196,8 @@ struct Rename {
     /// New name in the same mount
     to: String,
     #[command(flatten)]
+    insist: Insist,
+    #[command(flatten)]
     options: ChangeOptions,
 }
 
@@ -208,6 +211,8 @@ struct Delete {
     /// Keep the secrets and roles, so that the project becomes an ordinary folder
     #[arg(long)]
     keep_secrets: bool,
+    #[command(flatten)]
+    insist: Insist,
     #[command(flatten)]
     options: ChangeOptions,
 }
@@ -225,8 +230,10 @@ pub fn run(args: &ProjectArgs) -> anyhow::Result<()> {
             ProjectCommand::Notify(args) => args.run(&client).await,
             ProjectCommand::Layer(args) => args.run(&client).await,
             ProjectCommand::Share(args) => args.run(&client).await,
-            ProjectCommand::Rename(options) => rename(&client, &args.remote, options).await,
-            ProjectCommand::Delete(args) => delete(&client, args).await,
+            ProjectCommand::Rename(options) => {
+                rename(&options.insist.apply(&client), &args.remote, options).await
+            }
+            ProjectCommand::Delete(args) => delete(&args.insist.apply(&client), args).await,
         }
     })
 }

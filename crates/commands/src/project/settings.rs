@@ -7,7 +7,6 @@ use hyperion_vault_api::projects::ProjectSettingsRequest;
 use hyperion_vault_core::shell::ShellCommand;
 
 use super::Project;
-use super::change::explain;
 use crate::failure::with_upgrade_hint;
 use crate::output::{printable, report_error};
 
@@ -58,7 +57,7 @@ pub(super) async fn record_expansion(
     match client.set_project_settings(file.name()?, &request).await {
         Ok(change) => Ok(change.steps),
         Err(error) if error.has_code(ErrorCode::ForceRequired) => {
-            Err(explain(error).context("references stay off"))
+            Err(with_upgrade_hint(error).context("references stay off"))
         }
         Err(error) => {
             let error = with_upgrade_hint(error);

@@ -19,8 +19,9 @@ use crate::confirm::confirm;
 use crate::editor::{Editor, wait_for_enter};
 use crate::failure::with_hint;
 use crate::http_status::PRECONDITION_FAILED;
+use crate::insist::Insist;
 use crate::output::{line, printable, report_error};
-use crate::project::env::{BrokenChange, Guard, edits_between};
+use crate::project::env::BrokenChange;
 use crate::prompt;
 use crate::value_input::is_multiline;
 
@@ -47,7 +48,7 @@ pub(super) struct EditArgs {
     /// Secret name, such as shop/db, or full path, such as /payroll/key
     name: String,
     #[command(flatten)]
-    guard: Guard,
+    insist: Insist,
 }
 
 /// The result of one attempt to store an edit.
@@ -93,10 +94,7 @@ pub(super) async fn edit(client: &Client, args: &EditArgs) -> anyhow::Result<()>
     let name = &args.name;
     let base = open(client, name).await?;
     let store = async |base: &SecretMaterial, mine: &Material, insists: bool| {
-        if let (Material::Map(before), Material::Map(after), false) = (&base.material, mine, insists) {
-            let edits = edits_between(name, &read_map(before.expose())?, &read_map(after.expose())?)?;
-            args.guard.check(client, edits).await?;
-        }
+        let client = if insists { client.clone().allowing_broken(true) } else { args.insist.apply(client) };
         let request = UpdateSecretRequest::default().with_value(mine);
         match client.if_unchanged(base).update_secret(name, &request).await {
             Ok(changed) => Ok(Saved::Version(changed.version)),

@@ -11,7 +11,6 @@ use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_api::history::Material;
 use hyperion_vault_api::secrets::{SecretMetadata, UpdateSecretRequest};
 use hyperion_vault_api::text::SecretText;
-use hyperion_vault_api::variable_changes::VariableEdit;
 use hyperion_vault_formats::{Entries, OutputFormat, read_map, write};
 use serde_json::json;
 use zeroize::Zeroizing;
@@ -20,7 +19,6 @@ use super::find_secret;
 use super::precondition::Precondition;
 use crate::failure::with_hint;
 use crate::http_status::{CONFLICT, DENIED, NOT_FOUND};
-use crate::project::env::set_edit;
 use crate::value_input::{self, InputMode};
 
 const EMPTY_INPUT_HINT: &str = "pass --value-file /dev/null for an empty value";
@@ -150,15 +148,6 @@ impl FieldArgs {
             None => Ok(()),
         }
     }
-}
-
-pub(super) fn edits_of(name: &str, patch: &SecretText) -> anyhow::Result<Vec<VariableEdit>> {
-    let entries = read_map(patch.expose())?;
-    let edits = entries.iter().map(|(key, entry)| match entry.json() {
-        Some("null") => Ok(VariableEdit::remove(name, key)),
-        _ => set_edit(name, key, entry),
-    });
-    edits.collect()
 }
 
 fn parse_field_file(text: &str) -> Result<(String, PathBuf), String> {

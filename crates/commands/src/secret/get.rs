@@ -41,6 +41,9 @@ pub(super) struct GetArgs {
     /// Print only this field: value, username, password, version or a map key
     #[arg(long, value_name = "NAME", conflicts_with = "json")]
     field: Option<String>,
+    /// Read only an environment's own variables, with their references unexpanded
+    #[arg(long)]
+    stored: bool,
     /// Allow printing the value to a terminal
     #[arg(long)]
     reveal: bool,
@@ -52,8 +55,8 @@ pub(super) async fn get(client: &Client, args: &GetArgs) -> anyhow::Result<()> {
     if client.locate(&args.name).await.map_err(with_hint)?.engine().is_some() {
         return get_from_engine(client, args).await;
     }
-    // Nothing is written back, so a token that was issued to read an environment may get its resolved form.
-    let secret = match client.clone().reading_stored(false).read_secret(&args.name, args.version).await {
+    let secret = match client.clone().reading_stored(args.stored).read_secret(&args.name, args.version).await
+    {
         Ok(secret) => secret,
         Err(error) => return Err(with_undelete_hint(client, &args.name, error).await),
     };

@@ -7,15 +7,14 @@ use clap::Args;
 use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::history::{DeletedSecret, VersionEntry, VersionKeys, VersionState};
 use hyperion_vault_api::secrets::SecretMetadata;
-use hyperion_vault_api::variable_changes::VariableEdit;
 use hyperion_vault_core::shell::ShellCommand;
 
 use super::precondition::Precondition;
 use super::{count, deletions, print_changed};
 use crate::failure::with_hint;
 use crate::http_status::{CONFLICT, NOT_FOUND};
+use crate::insist::Insist;
 use crate::output::{self, Format, line, or_dash, report_error, table, whole_secs};
-use crate::project::env::Guard;
 
 /// Show a secret's version history, with authors, times and the changed keys of a map.
 #[derive(Args)]
@@ -45,7 +44,7 @@ pub(super) struct RollbackArgs {
     #[arg(long, value_name = "NAME")]
     field: Option<String>,
     #[command(flatten)]
-    guard: Guard,
+    insist: Insist,
     #[command(flatten)]
     format: Format,
     #[command(flatten)]
@@ -90,9 +89,7 @@ async fn read_history(client: &Client, name: &str) -> anyhow::Result<Vec<Version
 }
 
 pub(super) async fn roll_back(client: &Client, args: &RollbackArgs) -> anyhow::Result<()> {
-    let edit = VariableEdit::restore(&args.name, args.field.as_deref(), Some(args.to));
-    args.guard.check(client, vec![edit]).await?;
-    let conditional = args.precondition.apply(client);
+    let conditional = args.insist.apply(&args.precondition.apply(client));
     let changed =
         conditional.roll_back(&args.name, args.to, args.field.as_deref()).await.map_err(with_hint)?;
     let part = args.field.as_ref().map(|key| format!("{key} in ")).unwrap_or_default();

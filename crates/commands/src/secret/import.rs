@@ -11,6 +11,8 @@ use std::path::PathBuf;
 use anyhow::{Context, bail};
 use clap::{Args, ValueEnum};
 use hyperion_vault_api::client::Client;
+use hyperion_vault_api::error::ErrorCode;
+use hyperion_vault_api::variable_changes::ChangeRequest;
 use hyperion_vault_formats::limits::FILE_BYTES_MAX;
 use hyperion_vault_formats::{Dialect, Entries, InputFormat, Tool};
 
@@ -24,8 +26,8 @@ use crate::bulk::{self, BulkError};
 use crate::confirm::confirm;
 use crate::failure::with_hint;
 use crate::input::{display_name, read_bytes};
+use crate::insist::Insist;
 use crate::output::{count_bar, line, printable, table};
-use crate::project::env::Guard;
 
 /// Import secrets from .env, JSON, YAML, TOML, INI or Java properties files, or from another tool's export.
 ///
@@ -54,6 +56,9 @@ pub(super) struct ImportArgs {
     /// Keep the keys of an existing map that are missing from the file
     #[arg(long)]
     merge: bool,
+    /// Replace the map of an environment that has layers or references; the file must hold nothing that it inherits
+    #[arg(long, conflicts_with = "merge")]
+    stored: bool,
     /// Mark the secrets so that `run` and `export` do not uppercase a name such as TF_VAR_zone
     #[arg(long, requires = "each")]
     keep_case: bool,
@@ -64,7 +69,7 @@ pub(super) struct ImportArgs {
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
-    guard: Guard,
+    insist: Insist,
 }
 
 /// A file, and how to read it.
@@ -190,7 +195,9 @@ pub(super) async fn import(client: &Client, args: &ImportArgs) -> anyhow::Result
     if let [only] = steps.as_slice() {
         only.reject_copies(client).await?;
     }
-    check_environments(client, &mut steps, args.guard).await?;
+    if args.dry_run || steps.len() > 1 {
+        check_environments(client, &mut steps, args.insist).await?;
+    }
     if args.dry_run {
         return line("nothing was changed");
     }
@@ -199,7 +206,7 @@ pub(super) async fn import(client: &Client, args: &ImportArgs) -> anyhow::Result
     if !args.yes && steps.len() > 1 {
         check_unchanged(&steps, &listing, &list(client, args.root()).await?)?;
     }
-    apply(client, &steps).await?;
+    apply(client, &steps, args).await?;
     if let Some(adoption) = adoption {
         adoption.apply(client).await;
     }
@@ -207,14 +214,14 @@ pub(super) async fn import(client: &Client, args: &ImportArgs) -> anyhow::Result
 }
 
 /// The maps of one folder are checked together, because one may be a layer of another.
-async fn check_environments(client: &Client, steps: &mut [Step], guard: Guard) -> anyhow::Result<()> {
+async fn check_environments(client: &Client, steps: &mut [Step], insist: Insist) -> anyhow::Result<()> {
     let mut by_folder = BTreeMap::<_, Vec<_>>::new();
     for step in steps {
         let folder = step.name.rsplit_once('/').map(|(folder, _)| folder.to_owned());
         by_folder.entry(folder).or_default().append(&mut step.edits);
     }
     for edits in by_folder.into_values() {
-        guard.check(client, edits).await?;
+        insist.check(client, &ChangeRequest { edits, exact_keys: true, ..ChangeRequest::default() }).await?;
     }
     Ok(())
 }
@@ -236,17 +243,36 @@ fn check_unchanged(steps: &[Step], before: &Listing, now: &Listing) -> anyhow::R
     Ok(())
 }
 
-async fn apply(client: &Client, steps: &[Step]) -> anyhow::Result<()> {
+/// A value may refer to one that is written later, so refused steps are repeated for as long as others succeed.
+async fn apply(client: &Client, steps: &[Step], args: &ImportArgs) -> anyhow::Result<()> {
     let count = steps.len();
     let progress = count_bar(count as u64, "secrets");
-    let written = bulk::run(steps, async |step| step.apply(client).await.inspect(|()| progress.inc(1))).await;
+    let prepare = |client: &Client| args.insist.apply(client).reading_stored(args.merge || args.stored);
+    let mut left = Vec::from_iter(steps);
+    let mut may_defer = count > 1;
+    while !left.is_empty() {
+        let write = async |step: &&Step| match step.apply(client, prepare).await {
+            Err(error) if may_defer && error.has_code(ErrorCode::ForceRequired) => Ok(false),
+            result => result.map(|()| progress.inc(1)).map(|()| true),
+        };
+        let written = bulk::run(&left, write).await.map_err(|BulkError { item: step, error, .. }| {
+            progress.finish_and_clear();
+            let name = &step.name;
+            let succeeded = progress.position();
+            step.explain(error).context(format!(
+                "failed to import {name} ({succeeded} of {count} written; rerun the command to resume)"
+            ))
+        })?;
+        may_defer = written.contains(&true);
+        left = left
+            .into_iter()
+            .zip(written)
+            .filter(|(_, is_written)| !is_written)
+            .map(|(step, _)| step)
+            .collect();
+    }
     progress.finish_and_clear();
-    written.map(drop).map_err(|BulkError { item: step, error, succeeded }| {
-        let name = &step.name;
-        step.explain(error).context(format!(
-            "failed to import {name} ({succeeded} of {count} written; rerun the command to resume)"
-        ))
-    })
+    Ok(())
 }
 
 impl From<DialectArg> for Dialect {

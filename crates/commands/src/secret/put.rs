@@ -13,15 +13,15 @@ use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::limits::VALUE_BYTES_MAX;
 use hyperion_vault_core::shell::ShellCommand;
 
-use super::fields::{FieldArgs, Outcome, edits_of};
+use super::fields::{FieldArgs, Outcome};
 use super::precondition::Precondition;
 use super::{find_secret, input_mode, kind_name, print_change, print_changed};
 use crate::duration::parse_secs;
 use crate::failure::{use_flag_names, with_hint};
 use crate::http_status::{CONFLICT, INVALID};
 use crate::input::{read_bytes, read_text};
+use crate::insist::Insist;
 use crate::output::{Format, report_error};
-use crate::project::env::Guard;
 use crate::value_input;
 
 const TARGET_FILE_BYTES_MAX: u64 = 1 << 16;
@@ -63,7 +63,10 @@ pub(super) struct PutArgs {
     #[command(flatten)]
     fields: FieldArgs,
     #[command(flatten)]
-    guard: Guard,
+    insist: Insist,
+    /// Replace the map of an environment that has layers or references, with its stored form from `secret get --stored`
+    #[arg(long)]
+    stored: bool,
     /// Store binary data, such as a keystore
     #[arg(long, conflicts_with_all = ["exact", "keep_value", "username", "kind", "rotate_every", "grace", "target", "generator", "applied"])]
     binary: bool,
@@ -110,13 +113,14 @@ const SINGLE_ROLE_GRACE: &str = "warning: the database rejects an old password i
 
 /// Tries an update first and falls back to creating the secret.
 pub(super) async fn put(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
-    let client = &args.precondition.apply(client);
+    let client = &args.insist.apply(&args.precondition.apply(client));
     if args.binary {
         return put_bytes(client, args).await;
     }
     if !args.fields.is_empty() {
         return put_fields(client, args).await;
     }
+    let client = &client.clone().reading_stored(args.stored);
     // Validate the generator before prompting for a value.
     let generator = resolve_generator(client, args).await?;
     let value = read_value(args)?;
@@ -182,7 +186,6 @@ pub(super) fn warn_of_replacement(name: &str) {
 
 async fn put_fields(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
     let patch = args.fields.read_patch(args.value_file.as_deref(), input_mode(args.exact))?;
-    args.guard.check(client, edits_of(&args.name, &patch)?).await?;
     match args.fields.apply(client, &args.name, patch, &args.precondition).await? {
         Outcome::Updated(changed) => print_update(client, &args.format, &changed).await,
         Outcome::Created => {

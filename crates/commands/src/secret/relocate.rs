@@ -10,10 +10,11 @@ use hyperion_vault_api::secrets::SecretMetadata;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 
+use super::omissions;
 use super::precondition::Precondition;
-use super::{layer_warning, omissions};
 use crate::bulk::{self, BulkError};
 use crate::failure::with_hint;
+use crate::insist::Insist;
 use crate::output::{line, printable, report_error};
 
 /// Copy a secret or a folder.
@@ -67,6 +68,8 @@ struct RelocateOptions {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
+    insist: Insist,
+    #[command(flatten)]
     precondition: Precondition,
 }
 
@@ -95,8 +98,9 @@ async fn relocate(
     to: &str,
     operation: Operation,
     skip_existing: bool,
-    RelocateOptions { dry_run, precondition }: &RelocateOptions,
+    RelocateOptions { dry_run, insist, precondition }: &RelocateOptions,
 ) -> anyhow::Result<()> {
+    let client = &insist.apply(client);
     let at = client.locate(to).await.map_err(with_hint)?;
     // A mount is a folder, with or without its slash.
     let to = &[at.root(), at.name()].concat();
@@ -123,7 +127,7 @@ async fn relocate(
             return line(&format!("{to} already exists"));
         }
         if *dry_run && operation == Operation::Move {
-            layer_warning::warn(client, from).await;
+            insist.check_removal(client, from, [from].into_iter()).await?;
         }
         if *dry_run {
             ensure!(listed.contains(from), "{from} does not exist, or your token cannot list it");
@@ -159,8 +163,8 @@ async fn relocate(
         Some((_, taken)) => bail!("{taken} already exists; nothing was changed{hint}"),
         None => {}
     }
-    if *dry_run && operation == Operation::Move {
-        layer_warning::warn(client, &folder).await;
+    if operation == Operation::Move {
+        insist.check_removal(client, &folder, pairs.iter().map(|(from, _)| from.as_str())).await?;
     }
     if *dry_run {
         return preview(client, operation, &pairs).await;

@@ -1,6 +1,7 @@
 //! Decides which folders and maps a command reads, and how they are merged, from the records of their projects.
 //!
-//! A record arrives with the read of its environment, so it costs no request and describes the same state as the values.
+//! The record and all sources of an environment arrive in one response, so they describe one state. Only the layers of an
+//! environment with more secrets than a response can hold are read separately.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -111,10 +112,6 @@ impl Recorded {
             .unwrap_or_else(|| self.record.environment.clone())
     }
 
-    pub(super) fn layer_names(&self) -> Vec<String> {
-        self.record.layers.iter().map(|layer| self.name_of(layer)).collect()
-    }
-
     fn layers(&self) -> impl Iterator<Item = Inherited> {
         let layers = self.record.layers.iter();
         layers.map(|layer| Inherited { name: self.name_of(layer), prefix: layer.prefix.clone() })
@@ -124,6 +121,17 @@ impl Recorded {
         format!("{}{}{}", self.root, layer.path, if layer.is_folder { "/" } else { "" })
     }
 
+    /// Returns the names of its sources whose references are expanded.
+    pub(super) fn expanded_names(&self) -> Vec<String> {
+        let layers = self
+            .record
+            .layers
+            .iter()
+            .filter(|it| self.record.expand || self.record.expanded.contains(&it.path));
+        let own = self.record.expand.then(|| self.name.clone());
+        layers.map(|layer| self.name_of(layer)).chain(own).collect()
+    }
+
     /// Returns what it inherits, or fails if a program would start without some of that.
     fn inherited(&self) -> Result<Vec<Inherited>, ReadError> {
         let Some(lost) = self.record.layers.iter().find(|layer| layer.is_lost) else {
@@ -131,6 +139,13 @@ impl Recorded {
         };
         if self.name_of(lost) == self.map() {
             return Err(self.missing_map());
+        }
+        if lost.is_unlisted {
+            let message = format!(
+                "one of its layers inherits {}, which it does not list; an owner adds that layer again with `project layer`",
+                lost.path
+            );
+            return Err(not_found(&self.name, message));
         }
         let command = ShellCommand::new("project layer")
             .arg(&self.project)
@@ -168,11 +183,13 @@ pub(super) async fn resolve(
 ) -> Result<Plan, ReadError> {
     let mut read = Vec::new();
     let mut recorded = Vec::new();
+    let mut stack = Stack::default();
     for layer in layers {
         let mut collections = Vec::new();
         let mut found = Vec::new();
         for name in &layer.names {
-            let (collection, environment) = read_named(client, name, layer.reading, secrets).await?;
+            let (mut collection, environment) = read_named(client, name, layer.reading, secrets).await?;
+            stack.supplied.extend(collection.layers.take().map(|layers| *layers));
             collections.push(collection);
             found.extend(environment);
         }
@@ -181,13 +198,17 @@ pub(super) async fn resolve(
     }
     drop_inherited(&mut recorded, secrets);
     let mut named = Vec::new();
-    let mut stack = Stack::default();
     for ((layer, collections), found) in layers.iter().zip(read).zip(&recorded) {
         let inherited = found.iter().filter(|it| it.is_followed()).map(Recorded::inherited);
         let inherited = inherited.collect::<Result<Vec<_>, _>>()?.concat();
         stack.add_inherited(client, inherited, &collections, secrets).await?;
         let resolved = Layer { names: collections.iter().map(|it| it.name().to_owned()).collect(), ..*layer };
-        named.push(resolved.clone());
+        // Only under its own name does a folder environment arrive with its layers.
+        let is_environment =
+            |name: &String| found.iter().any(|it| it.is_followed() && format!("{}/", it.map()) == *name);
+        let names = resolved.names.iter().zip(&layer.names);
+        let names = names.map(|(read, given)| if is_environment(read) { given } else { read });
+        named.push(Layer { names: names.cloned().collect(), ..*layer });
         stack.layers.push((resolved, collections));
     }
     let (merged, collections): (_, Vec<_>) = stack.layers.into_iter().unzip();
@@ -211,7 +232,7 @@ async fn read_named(
     secrets: &Secrets,
 ) -> Result<(Collection, Option<Recorded>), ReadError> {
     let (asking, reported) = reporting_record(client);
-    let collection = match Collection::read(&asking, name).await {
+    let collection = match Collection::read_with(&asking, name, reading != Reading::Plain).await {
         Err(failure) if reading == Reading::Chosen => return Err(with_undelete_advice(failure, name)),
         read => read?,
     };
@@ -282,6 +303,8 @@ struct Stack {
     layers: Vec<(Layer, Vec<Collection>)>,
     /// The full paths of the recorded layers among them, with the prefix of each login.
     placed: BTreeSet<(String, Option<String>)>,
+    /// The secrets of the layers that arrived with each environment.
+    supplied: Vec<Collection>,
 }
 
 impl Stack {
@@ -303,6 +326,11 @@ impl Stack {
                 continue;
             }
             let is_placed = !self.placed.insert((path.clone(), recorded.prefix.clone()));
+            let supplied = self.supplied.iter_mut().find_map(|all| all.take(&recorded.name));
+            let supplied = supplied.map(|mut layer| {
+                layer.prefix.clone_from(&recorded.prefix);
+                layer
+            });
             let inherited = match self.layers.iter().position(|(_, read)| has_it(read)) {
                 Some(position) if is_placed => {
                     slot = slot.min(position);
@@ -310,12 +338,20 @@ impl Stack {
                 }
                 Some(position) => {
                     slot -= usize::from(position < slot);
-                    self.layers.remove(position)
+                    let (layer, mut read) = self.layers.remove(position);
+                    // It was also named, and that read may have seen another state.
+                    if let Some((named, supplied)) = read.iter_mut().find(|it| is_it(it)).zip(supplied) {
+                        named.secrets = supplied.secrets;
+                    }
+                    (layer, read)
                 }
                 None => {
                     // The user did not name it, so the restrictions on a project file apply.
                     let layer = Layer::new(&recorded.name, Selector::ProjectFile, Reading::Plain);
-                    (layer, vec![read_inherited(client, &recorded).await?])
+                    match supplied {
+                        Some(supplied) => (layer, vec![supplied]),
+                        None => (layer, vec![read_inherited(client, &recorded).await?]),
+                    }
                 }
             };
             self.layers.insert(slot, inherited);

@@ -2,6 +2,7 @@
 
 use hyperion_vault_api::material::MERGE_PATCH_MEDIA_TYPE;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::secrets::resolved::PlainForm;
 use hyperion_vault_app::secrets::{
     ExpectedVersion, NewSecret, NewSecretValue, SecretChange, SecretMap, SecretState, Secrets,
 };
@@ -31,11 +32,13 @@ pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
     let name = secret_name(call)?;
     let permit = principal.authorize(Operation::Read, &name)?;
     call.check_reader_address()?;
-    if let Some(reply) = resolved::by_default(api, &principal, &name, Part::Data, call).await? {
-        return Ok(reply);
+    let form = resolved::plain_form(api, &principal, &name, Part::Data, call).await?;
+    if form == PlainForm::Resolved {
+        return resolved::plain_reply(api, &principal, &name, Part::Data, call).await;
     }
     let version = requested_version(call)?;
     let Some(found) = api.secrets.read_version(permit, version).await? else { return Ok(Reply::not_found()) };
+    found.payload.as_ref().map_or(Ok(()), |payload| form.confirm(payload))?;
     call.audit.set_seen(found.seen);
     let unknown = query::unknown(call.raw_query(), &["version"]);
     let unknown: Vec<&str> = unknown.iter().map(|name| &**name).collect();
@@ -44,13 +47,13 @@ pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
     Ok(Reply::data(version_with_data(&found)).with_status(status).warn_ignored(&unknown))
 }
 
-/// Returns `None` (the current version) if the parameter is absent or 0.
+/// Returns `None` (the current version) if the parameter is absent, 0 or negative.
 pub(super) fn requested_version(call: &Call) -> Result<Option<VersionNumber>, RequestError> {
     match query::value(call.raw_query(), "version").as_deref() {
         None | Some("") => Ok(None),
         Some(number) => {
-            let number: u64 = number.parse().map_err(|_| invalid("version must be a number"))?;
-            Ok((number != 0).then(|| VersionNumber::new(number)))
+            let number: i64 = number.parse().map_err(|_| invalid("version must be a number"))?;
+            Ok((number > 0).then(|| VersionNumber::new(number.unsigned_abs())))
         }
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use hyperion_vault_api::material::MERGE_PATCH_MEDIA_TYPE;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::secrets::resolved::Plan;
+use hyperion_vault_app::secrets::resolved::{PlainForm, Plan};
 use hyperion_vault_app::secrets::{HistoryChange, VersionedSecret};
 use hyperion_vault_core::history::{CustomMetadata, VersionsMax, check_lifetime};
 use hyperion_vault_core::mount::KvVersion;
@@ -93,6 +93,16 @@ impl Metadata<'_> {
         }
     }
 
+    /// The stored settings and history, with the resolved form as the current version. So a client that polls it notices a
+    /// change in a layer.
+    fn composed<'a>(found: &'a VersionedSecret, plan: &Plan) -> Metadata<'a> {
+        let mut metadata = Metadata::new(found);
+        metadata.current_version = plan.version().get();
+        metadata.updated_time = rfc3339(plan.updated_at().max(found.secret.updated_at));
+        metadata.versions.insert(VersionKey(metadata.current_version), ListedVersion::resolved(plan));
+        metadata
+    }
+
     fn new(found: &VersionedSecret) -> Metadata<'_> {
         let VersionedSecret { secret, settings, versions, .. } = found;
         Metadata {
@@ -122,11 +132,17 @@ pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
     let principal = call.principal()?;
     let name = secret_name(call)?;
     let permit = principal.authorize(Operation::ReadMetadata, &name)?;
-    if let Some(reply) = resolved::by_default(api, &principal, &name, Part::Metadata, call).await? {
-        return Ok(reply);
-    }
+    let plan = match resolved::plain_form(api, &principal, &name, Part::Metadata, call).await? {
+        PlainForm::Resolved => api.secrets.describe_composed(&principal, &name),
+        PlainForm::Stored | PlainForm::WithoutReferences => Ok(None),
+    };
     let found = api.secrets.read_history(&permit)?;
-    Ok(found.as_ref().map_or_else(Reply::not_found, |found| Reply::json(&Metadata::new(found))))
+    resolved::naming_refused_source(plan.map_err(RequestError::from).map(|plan| match (&found, &plan) {
+        (Some(found), Some(plan)) => Reply::json(&Metadata::composed(found, plan)),
+        (Some(found), None) => Reply::json(&Metadata::new(found)),
+        (None, Some(plan)) => Reply::json(&Metadata::resolved(plan)),
+        (None, None) => Reply::not_found(),
+    }))
 }
 
 pub(crate) async fn write(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {

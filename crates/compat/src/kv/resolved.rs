@@ -3,6 +3,7 @@
 use hyperion_vault_api::layers::LAYERS_HEADER;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::limits::rate_limits::meter::secret_path;
+use hyperion_vault_app::secrets::resolved::PlainForm;
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::mount::Mount;
@@ -34,24 +35,51 @@ pub(super) enum Part {
     Unversioned,
 }
 
-/// Answers a plain read, if it is to give the resolved form. The caller has authorized it on `name`.
-pub(super) async fn by_default(
+/// Decides what a plain read gives. Any value of the header asks for the stored form. The caller has authorized the read.
+pub(super) async fn plain_form(
     api: &VaultApi,
     caller: &Principal,
     name: &SecretName,
     part: Part,
     call: &mut Call,
-) -> Result<Option<Reply>, RequestError> {
+) -> Result<PlainForm, RequestError> {
     let version = version_of(part, call)?;
-    if call.headers.contains_key(LAYERS_HEADER) || !api.secrets.resolves_by_default(caller, name, version)? {
-        return Ok(None);
+    if call.headers.contains_key(LAYERS_HEADER) {
+        return Ok(PlainForm::Stored);
     }
+    Ok(api.secrets.plain_form(Some(caller), name, version).await?)
+}
+
+/// Answers a plain read with the resolved form.
+pub(super) async fn plain_reply(
+    api: &VaultApi,
+    caller: &Principal,
+    name: &SecretName,
+    part: Part,
+    call: &mut Call,
+) -> HandlerResult {
     // Boxed, to keep the future of other reads small.
-    match Box::pin(reply(api, caller, name, part, call)).await {
-        // As an error, it would be restated in terms of the requested path, and not name the refused source.
-        Err(denied @ RequestError::App(AppError::Denied(_))) => Ok(Some(error::reply(&denied))),
-        result => result.map(Some),
+    naming_refused_source(Box::pin(reply(api, caller, name, part, call)).await)
+}
+
+/// As an error, a denial would be restated in terms of the requested path.
+pub(super) fn naming_refused_source(result: HandlerResult) -> HandlerResult {
+    match result {
+        Err(denied @ RequestError::App(AppError::Denied(_))) => Ok(error::reply(&denied)),
+        result => result,
     }
+}
+
+/// Lists the environments in a folder.
+pub(crate) async fn list(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (kind, folder) = select_mount(api, call)?;
+    if kind != "metadata" {
+        let message = format!("list environments at {ROOT}{}/metadata/FOLDER", call.mount().path());
+        return Err(rejected(ErrorCode::UnsupportedPath, message));
+    }
+    let folder = if folder.is_empty() { folder } else { format!("{folder}/") };
+    let keys = api.secrets.list_environments(&call.principal()?, &folder).await?;
+    Ok(if keys.is_empty() { Reply::not_found() } else { Reply::json(&serde_json::json!({"keys": keys})) })
 }
 
 pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
@@ -76,11 +104,11 @@ pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
     reply(api, &caller, &name, part, call).await
 }
 
-/// Refuses anything but a read, and names the path that takes it.
+/// Refuses a change, and names the path that takes it.
 pub(crate) async fn refuse(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let (folder, name) = select_mount(api, call)?;
     let stored = secret_path(call.mount(), &folder, &name);
-    let message = format!("{ROOT} only reads environments; change or list the stored secrets at {stored}");
+    let message = format!("{ROOT} only reads environments; change the stored secrets at {stored}");
     Ok(Reply::errors(405, ErrorCode::InvalidRequest, &[&message]))
 }
 

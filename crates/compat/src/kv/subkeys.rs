@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::secrets::resolved::PlainForm;
 use hyperion_vault_core::policy::Operation;
 use hyperion_vault_pipeline::{Call, RequestError};
 use serde::Serialize;
@@ -31,8 +32,8 @@ pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
     let permit = principal.authorize(Operation::ReadSubkeys, &name)?;
     call.check_reader_address()?;
     let depth = requested_depth(call)?;
-    if let Some(reply) = resolved::by_default(api, &principal, &name, Part::Subkeys, call).await? {
-        return Ok(reply);
+    if resolved::plain_form(api, &principal, &name, Part::Subkeys, call).await? == PlainForm::Resolved {
+        return resolved::plain_reply(api, &principal, &name, Part::Subkeys, call).await;
     }
     let found = api.secrets.read_version(permit, requested_version(call)?).await?;
     let Some(found) = found else { return Ok(Reply::not_found()) };

@@ -1,5 +1,6 @@
 //! KV version 1 and the cubbyhole: one JSON object per path, without history.
 
+use hyperion_vault_app::secrets::resolved::PlainForm;
 use hyperion_vault_core::mount::MountId;
 use hyperion_vault_core::policy::Operation;
 use hyperion_vault_core::time::Seconds;
@@ -27,11 +28,13 @@ pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
     let name = secret_name(call)?;
     let permit = principal.authorize(Operation::Read, &name)?;
     call.check_reader_address()?;
-    if let Some(reply) = resolved::by_default(api, &principal, &name, Part::Unversioned, call).await? {
-        return Ok(reply);
+    let form = resolved::plain_form(api, &principal, &name, Part::Unversioned, call).await?;
+    if form == PlainForm::Resolved {
+        return resolved::plain_reply(api, &principal, &name, Part::Unversioned, call).await;
     }
     let Some(found) = api.secrets.read_version(permit, None).await? else { return Ok(Reply::not_found()) };
     let Some(payload) = &found.payload else { return Ok(Reply::not_found()) };
+    form.confirm(payload)?;
     call.audit.set_seen(found.seen);
     reply(api, response::data(payload), found.rotates_in, call)
 }

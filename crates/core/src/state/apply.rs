@@ -63,7 +63,7 @@ pub fn preview(command: &Command, now: Timestamp, rows: &dyn Rows) -> Result<Out
 }
 
 /// Like [`preview`], and leaves the command's changes in the overlay.
-pub(super) fn preview_on(command: &Command, now: Timestamp, rows: &mut Overlay<'_>) -> ApplyResult {
+pub fn preview_on(command: &Command, now: Timestamp, rows: &mut Overlay<'_>) -> ApplyResult {
     // Surface faults now, when they fail a request, rather than during apply, when they halt the node.
     meta::feature_level(rows)?;
     changes::bounds(rows)?;

@@ -17,7 +17,7 @@ use crate::variable::variable_for_key;
 pub(super) const DEPTH_MAX: usize = 32;
 /// The number of distinct secrets and fields that can be referenced. Each may cost the CLI a request.
 pub(super) const SECRET_REFERENCES_MAX: usize = 256;
-/// The combined size of all values that contain references, after expansion.
+/// The combined size of all values that contain references, after expansion and as JSON text.
 pub(super) const TOTAL_BYTES_MAX: usize = 8 * VALUE_BYTES_MAX;
 
 /// Expands what can be expanded, and adds the problems of the rest to `problems`.
@@ -26,11 +26,12 @@ pub(super) fn with_problems<'a>(
     provided: &[&str],
     problems: Vec<Problem>,
 ) -> (Resolved<'a>, Vec<Problem>) {
+    let spellings = merged.apply_spellings();
     let mut expander = Expander {
-        spellings: merged.apply_spellings(),
+        spellings,
         inputs: &merged.inputs,
         values: &merged.values,
-        provided,
+        provided: provided.iter().copied().collect(),
         secrets: None,
         done: HashMap::new(),
         chain: Vec::new(),
@@ -59,15 +60,25 @@ pub(super) fn with_problems<'a>(
             None => variable.is_broken = true,
         }
     }
-    (merged.values, problems)
+    (merged.into_values(), problems)
 }
 
 /// Returns the text if there is anything to expand in it.
-fn template(bytes: &[u8], treatment: Treatment) -> Option<&str> {
+pub(super) fn template(bytes: &[u8], treatment: Treatment) -> Option<&str> {
     if treatment != Treatment::Template || !bytes.contains(&b'$') {
         return None;
     }
     std::str::from_utf8(bytes).ok().filter(|text| text.contains("${"))
+}
+
+/// The most bytes that a text takes in a response, where a control character can take six.
+fn json_bytes(text: &[u8]) -> usize {
+    let bytes_of = |byte: &u8| match byte {
+        b'"' | b'\\' | b'\n' => 2,
+        0..0x20 => 6,
+        _ => 1,
+    };
+    text.iter().map(bytes_of).sum()
 }
 
 /// Whether `path` is `tree`, or is in the folder of that name.
@@ -106,7 +117,7 @@ struct Expander<'e> {
     values: &'e Resolved<'e>,
     /// See [`Merged::apply_spellings`].
     spellings: Option<HashMap<Cow<'e, str>, Vec<usize>>>,
-    provided: &'e [&'e str],
+    provided: HashSet<&'e str>,
     /// All secrets by full path, once a reference has named one.
     secrets: Option<HashMap<String, Secret<'e>>>,
     /// Each target is expanded once, even if that fails, so repeated references cannot take exponential time.
@@ -250,7 +261,7 @@ impl<'e> Expander<'e> {
                 }
             };
             length += piece.len();
-            self.total_bytes += piece.len();
+            self.total_bytes += json_bytes(&piece);
             if length > VALUE_BYTES_MAX {
                 return self.fail(None, Cause::TooLarge);
             }

@@ -17,6 +17,8 @@ pub struct Merged<'a> {
     pub(super) values: Resolved<'a>,
     /// The keys that are not variable names, each with the variable that it stands for, if any.
     variables_by_key: HashMap<Cow<'a, str>, Option<Cow<'a, str>>>,
+    /// The keys that a later layer overrides under another spelling, each with the position of the value that wins.
+    aliases: Vec<(Cow<'a, str>, usize)>,
 }
 
 /// Merges the sources. Fails on clashes within a layer, and on fields that cannot be variables.
@@ -26,7 +28,12 @@ pub fn merge<'a>(inputs: &Inputs<'a>) -> Result<Merged<'a>, ResolveError> {
 
 /// Skips the fields that have a problem.
 pub(super) fn with_problems<'a>(inputs: &Inputs<'a>) -> (Merged<'a>, Vec<Problem>) {
-    let merged = Merged { inputs: *inputs, values: Resolved::default(), variables_by_key: HashMap::new() };
+    let merged = Merged {
+        inputs: *inputs,
+        values: Resolved::default(),
+        variables_by_key: HashMap::new(),
+        aliases: Vec::new(),
+    };
     let mut merger = Merger { merged, layer: 0, clashes: BTreeMap::new(), problems: Vec::new() };
     for (position, source) in inputs.sources.iter().enumerate() {
         if !source.joins_previous {
@@ -199,11 +206,13 @@ impl<'a> Merged<'a> {
             *layer = value.layer.max(*layer);
         }
         let mut overridden = HashMap::<_, Vec<_>>::new();
+        let mut spellings = Vec::new();
         for mut value in mem::take(&mut self.values).variables {
             let variable = variable_of(&value);
             match variable {
                 Some(_) if top.get(&variable) != Some(&value.layer) => {
                     value.overridden.push(value.source);
+                    spellings.push((value.name, variable.clone()));
                     overridden.entry(variable).or_default().append(&mut value.overridden);
                     continue;
                 }
@@ -215,6 +224,18 @@ impl<'a> Merged<'a> {
         for value in &mut self.values.variables {
             value.overridden.splice(..0, overridden.remove(&variable_of(value)).unwrap_or_default());
         }
+        let winner = |(key, variable): (_, Option<_>)| Some((key, *positions.get(&variable?)?.first()?));
+        self.aliases = spellings.into_iter().filter_map(winner).collect();
         Some(positions)
+    }
+
+    /// Gives an overridden spelling the value that replaced it, so that a program which looks for that key finds it.
+    pub(super) fn into_values(mut self) -> Resolved<'a> {
+        for (name, position) in self.aliases {
+            if let Some(winner) = self.values.variables.get(position).cloned() {
+                self.values.set(Variable { name, ..winner });
+            }
+        }
+        self.values
     }
 }

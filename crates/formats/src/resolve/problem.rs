@@ -1,6 +1,7 @@
 //! Why an environment does not resolve. These types hold names, and no other part of a value.
 
-use std::{fmt, mem};
+use std::fmt;
+use std::mem::{self, Discriminant};
 
 use hyperion_vault_core::limits::VALUE_BYTES_MAX;
 
@@ -61,6 +62,8 @@ pub enum Cause {
     Nul { variable: String, field: String },
     #[error("the layer {0} must be a login, which has a username and a password")]
     NotALogin(String),
+    #[error("{0} can run code or redirect a token, so `run` refuses to set it")]
+    Restricted(String),
     /// A map that cannot be parsed, with the reason.
     #[error("{0}")]
     Unreadable(String),
@@ -84,6 +87,7 @@ impl Cause {
                 | Cause::InvalidName(_)
                 | Cause::Nul { .. }
                 | Cause::NotALogin(_)
+                | Cause::Restricted(_)
                 | Cause::Unreadable(_)
         )
     }
@@ -95,12 +99,10 @@ impl Problem {
         Problem { variable, source, reference: None, cause, chain: String::new() }
     }
 
-    /// Whether both are the same fault, even if the value has moved to another source or was reached another way.
+    /// Equal for the same fault, even if the value has moved to another source or was reached another way.
     #[must_use]
-    pub fn is_same(&self, other: &Problem) -> bool {
-        self.variable == other.variable
-            && self.reference == other.reference
-            && mem::discriminant(&self.cause) == mem::discriminant(&other.cause)
+    pub fn identity(&self) -> (&str, Option<&str>, Discriminant<Cause>) {
+        (&self.variable, self.reference.as_deref(), mem::discriminant(&self.cause))
     }
 
     /// Says which expansion failed, or returns `None` if the problem is in a source itself.

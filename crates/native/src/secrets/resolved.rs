@@ -1,16 +1,18 @@
 //! Resolved environments: their own route, and the plain reads that give the same.
 
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use hyperion_vault_api::layers::LAYERS_HEADER;
 use hyperion_vault_app::access::authentication::Reader;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::secrets::resolved::SOURCE_SECRETS_MAX;
+use hyperion_vault_app::secrets::resolved::{
+    EnvironmentReader, PlainForm, ResolvedEnvironment, SOURCE_SECRETS_MAX,
+};
 use hyperion_vault_app::secrets::{OpenedSecret, Secrets, batch_too_large};
 use hyperion_vault_core::limits::BATCH_RESPONSE_BYTES_MAX;
+use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::secret::VersionNumber;
-use hyperion_vault_pipeline::Call;
+use hyperion_vault_pipeline::{Call, RequestError};
 
 use super::request::{self, Part};
 use super::{response, select};
@@ -21,50 +23,82 @@ pub(crate) async fn read(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     call.check_reader_address()?;
     let name = request::parse_parameter(call)?;
     let (version, part) = request::parse_read(call)?;
-    respond(secrets, &caller, name, version, part, call).await
+    let found = secrets.read_resolved(&caller, &name, version, &mut call.audit).await?;
+    response::value(StatusCode::OK, select(found.into_secret(name)?, part, call)?)
 }
 
-/// Returns the caller, if its plain read of `name` is to give the resolved form. A client of this API that merges the layers
-/// itself may send the header only for the environment, and needs the layers as they are stored.
-pub(super) fn default_reader<'a>(
+/// Decides what a read gives. Any value of the header asks for the stored form.
+pub(super) async fn plain_form(
     secrets: &Secrets,
-    reader: &'a Reader,
+    reader: &Reader,
     name: &SecretName,
     version: Option<VersionNumber>,
+    headers: &HeaderMap,
+) -> Result<PlainForm, AppError> {
+    if headers.contains_key(LAYERS_HEADER) {
+        return Ok(PlainForm::Stored);
+    }
+    let caller = match reader {
+        Reader::Token(caller) => Some(&**caller),
+        Reader::Address(caller) => caller.as_deref(),
+    };
+    secrets.plain_form(caller, name, version).await
+}
+
+/// Returns `None` if environments need a token, and the reader has no valid one.
+pub(super) fn environment_reader<'a>(
+    reader: &'a Reader,
+    mount: &'a Mount,
     call: &Call,
-) -> Result<Option<&'a Principal>, AppError> {
-    let (Reader::Token(caller) | Reader::Address(Some(caller))) = reader else { return Ok(None) };
-    let is_resolved = !call.headers.contains_key(LAYERS_HEADER)
-        && secrets.resolves_by_default(caller, name, version)?
-        && !secrets.is_layer_for(caller, name)?;
-    Ok(is_resolved.then_some(caller))
+) -> Option<EnvironmentReader<'a>> {
+    match reader {
+        Reader::Address(_) if call.reads_without_token() => Some(EnvironmentReader::Address(mount)),
+        Reader::Token(caller) | Reader::Address(Some(caller)) => Some(EnvironmentReader::Token(caller)),
+        Reader::Address(None) => None,
+    }
+}
+
+async fn resolve(
+    secrets: &Secrets,
+    reader: &Reader,
+    name: &SecretName,
+    version: Option<VersionNumber>,
+    call: &mut Call,
+) -> Result<ResolvedEnvironment, RequestError> {
+    let mount = call.mount().clone();
+    Ok(match environment_reader(reader, &mount, call) {
+        Some(reader) => secrets.read_resolved(reader, name, version, &mut call.audit).await?,
+        // This tells the client what is wrong with its token.
+        None => secrets.read_resolved(&call.principal()?, name, version, &mut call.audit).await?,
+    })
 }
 
 pub(super) async fn respond(
     secrets: &Secrets,
-    caller: &Principal,
+    reader: &Reader,
     name: SecretName,
     version: Option<VersionNumber>,
     part: Part,
     call: &mut Call,
 ) -> HandlerResult {
-    let found = secrets.read_resolved(caller, &name, version, &mut call.audit).await?;
+    let found = resolve(secrets, reader, &name, version, call).await?;
     response::value(StatusCode::OK, select(found.into_secret(name)?, part, call)?)
 }
 
-/// Answers a batch in which `readers` has a caller for each name that is to be resolved. `opened` has the stored secrets.
+/// Answers a batch in which some names are to be resolved. `opened` has the stored secrets.
 pub(super) async fn respond_to_batch(
     secrets: &Secrets,
+    reader: &Reader,
     names: Vec<SecretName>,
-    readers: Vec<Option<&Principal>>,
+    is_resolved: Vec<bool>,
     opened: Vec<Option<OpenedSecret>>,
     call: &mut Call,
 ) -> HandlerResult {
     let mut values = Vec::<Option<OpenedSecret>>::new();
     let mut sources = Vec::new();
-    for ((name, reader), stored) in names.into_iter().zip(readers).zip(opened) {
-        if let Some(caller) = reader {
-            let found = secrets.read_resolved(caller, &name, None, &mut call.audit).await?;
+    for ((name, is_resolved), stored) in names.into_iter().zip(is_resolved).zip(opened) {
+        if is_resolved {
+            let found = resolve(secrets, reader, &name, None, call).await?;
             sources.extend(found.plan.seen().map(|(name, seen)| (name.clone(), seen)));
             values.push(Some(found.into_secret(name)?));
         } else if let Some(stored) = stored {
@@ -77,7 +111,7 @@ pub(super) async fn respond_to_batch(
             );
             return Err(AppError::Invalid(message).into());
         }
-        // References can make a result far larger than the stored values, for which memory was reserved.
+        // References can make a result far larger than the stored values.
         if values.iter().flatten().map(|it| it.payload.bytes()).sum::<usize>() > BATCH_RESPONSE_BYTES_MAX {
             return Err(batch_too_large().into());
         }

@@ -1,68 +1,84 @@
-//! Checks the variables that a change of layers or settings leads to. That needs the KMS, so it is no part of the plan.
+//! Checks the variables that a change of a project leads to. That needs the KMS, so it is no part of the plan.
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
+use hyperion_vault_app::secrets::environment_check::{Basis, OpenedStack, refusal};
 use hyperion_vault_app::secrets::resolved::Form;
+use hyperion_vault_app::state::replica::{ChangeError, request};
 use hyperion_vault_core::policy::{Principal, ProjectPermit};
 use hyperion_vault_core::project::Project;
+use hyperion_vault_core::state::{Command, Refusal};
 use hyperion_vault_formats::resolve::{Inputs, inspect};
 
-use crate::references::{Basis, OpenedStack, RecordCheck};
+use crate::plan::Plan;
 use crate::{Change, Projects};
 
 #[derive(Default)]
 pub(crate) struct VariablesCheck {
     pub warnings: Vec<String>,
-    /// What a refusal would have rested on, and the record that passed.
-    passed: Option<(RecordCheck, Project)>,
+    /// What a refusal would have rested on, and the records that passed.
+    passed: Option<(Basis, Vec<Project>)>,
 }
 
 impl VariablesCheck {
-    /// Whether the result also holds for a later plan, which leads to `proposed`.
-    pub(crate) fn holds(&self, view: &View, proposed: Option<&Project>) -> Result<bool, AppError> {
-        let Some((check, checked)) = &self.passed else { return Ok(true) };
-        // Each plan of a deletion has its own time in the record of deleted environments.
-        let is_same =
-            proposed.is_some_and(|it| it.environments == checked.environments && it.expand == checked.expand);
-        Ok(is_same && check.is_current(view)?)
+    /// Whether the result also holds for a later plan.
+    pub(crate) fn holds(&self, view: &View, plan: &Plan<'_>) -> Result<bool, AppError> {
+        let Some((basis, checked)) = &self.passed else { return Ok(true) };
+        // Each plan has its own times in the other parts of a record.
+        let variables = |it: &Project| {
+            let layers = it.environments.iter().map(|it| (it.name.clone(), it.layers.clone()));
+            (it.expand, Vec::from_iter(layers))
+        };
+        Ok(records(plan).map(variables).eq(checked.iter().map(variables)) && basis.is_current(view)?)
     }
 }
 
+fn records<'p>(plan: &'p Plan<'_>) -> impl Iterator<Item = &'p Project> {
+    plan.project.iter().chain(&plan.others)
+}
+
 impl Projects {
-    /// Refuses a change after which an environment of the project could not start, unless its author allows that.
+    /// Refuses a plan after which an environment could not start, unless its author insists. `commands` carry it out.
     pub(crate) async fn check_variables(
         &self,
         permit: &ProjectPermit,
         change: &Change,
-        proposed: Option<&Project>,
-    ) -> Result<VariablesCheck, AppError> {
-        let Some((proposed, allows_broken)) = proposed.and_then(|it| Some((it, allows_broken(change, it)?)))
-        else {
-            return Ok(VariablesCheck::default());
-        };
+        plan: &Plan<'_>,
+        commands: &[Command],
+    ) -> Result<VariablesCheck, ChangeError> {
+        let Some(allows_broken) = allows_broken(change) else { return Ok(VariablesCheck::default()) };
+        let allows_broken = allows_broken || request::insists();
         let view = self.replica.view();
+        let after = match self.replica.view_after(&view, commands) {
+            // The dry run of a rename has staged no secrets.
+            Err(ChangeError::Refused(Refusal::CopyGone)) => return Ok(VariablesCheck::default()),
+            after => after?,
+        };
+        let folders = records(plan).map(|project| &project.folder).chain([permit.folder()]);
+        let folders = Vec::from_iter(folders.cloned());
+        let mut check = self.secrets.begin_check();
         let findings = async {
-            let check = self.check_record(&view, permit.caller(), proposed).await?;
-            Ok::<_, AppError>((
-                check,
-                self.overridden_logins(&view, permit.caller(), change, proposed).await?,
-            ))
+            let broken =
+                check.compare(&view, &after, &folders, request::reader().map(|_| permit.caller())).await?;
+            let logins =
+                self.overridden_logins(&view, permit.caller(), change, plan.project.as_ref()).await?;
+            Ok::<_, AppError>((broken, logins))
         };
         match findings.await {
-            Ok((check, mut warnings)) if allows_broken => {
-                warnings.extend(check.broken.iter().map(ToString::to_string));
+            Ok((broken, mut warnings)) if allows_broken => {
+                warnings.extend(broken.iter().map(ToString::to_string));
                 Ok(VariablesCheck { warnings, passed: None })
             }
-            Ok((check, warnings)) => match check.refusal() {
-                Some(refusal) => Err(refusal),
-                None => Ok(VariablesCheck { warnings, passed: Some((check, proposed.clone())) }),
-            },
+            Ok((broken, _)) if !broken.is_empty() => Err(refusal(&broken).into()),
+            Ok((_, warnings)) => {
+                Ok(VariablesCheck { warnings, passed: Some((check.basis, records(plan).cloned().collect())) })
+            }
             // An owner must be able to end access to a layer while the KMS is down.
             Err(error) if allows_broken => {
                 let warnings = vec![format!("cannot tell whether the environments can still start: {error}")];
                 Ok(VariablesCheck { warnings, passed: None })
             }
-            Err(error) => Err(error),
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -73,22 +89,20 @@ impl Projects {
         view: &View,
         caller: &Principal,
         change: &Change,
-        proposed: &Project,
+        proposed: Option<&Project>,
     ) -> Result<Vec<String>, AppError> {
         let mut warnings = Vec::new();
         let Change::Layers(change) = change else { return Ok(warnings) };
-        if change.prefixes.is_empty() {
-            return Ok(warnings);
-        }
+        let Some(proposed) = proposed.filter(|_| !change.prefixes.is_empty()) else { return Ok(warnings) };
         let mut opened = OpenedStack::default();
         for stack in self.stacks(view, proposed)? {
             let is_named = |name: &String| stack.name.as_str() == format!("{}/{name}", proposed.folder);
             if !change.environments.iter().any(is_named)
-                || !opened.open(&self.secrets, view, &stack.sources, &mut Basis::default()).await?
+                || !self.secrets.begin_check().open(&mut opened, view, &stack).await?
             {
                 continue;
             }
-            let sources = opened.inputs(&stack)?;
+            let sources = opened.inputs()?;
             let (resolved, _) = inspect(&Inputs::new(caller.mount.path(), &sources), &[]);
             for login in &stack.sources {
                 let Form::Login { prefix } = &login.form else { continue };
@@ -108,19 +122,17 @@ impl Projects {
 }
 
 /// Returns `None` unless the change can stop an environment from starting, and otherwise whether its author accepts that.
-/// Without references, only a new layer can. A withdrawal is never checked, because other projects have no veto.
-fn allows_broken(change: &Change, proposed: &Project) -> Option<bool> {
-    let expands = proposed.expand.is_some();
+/// The withdrawal of a share is never checked, because taking access away must always work.
+fn allows_broken(change: &Change) -> Option<bool> {
     match change {
         Change::Layers(change) => {
-            (!change.add.is_empty() || (expands && !change.remove.is_empty())).then_some(change.allow_broken)
+            let only_shares =
+                change.add.is_empty() && change.remove.is_empty() && !change.environments.is_empty();
+            (!only_shares && change.login.is_none()).then_some(change.allow_broken)
         }
-        Change::Settings(change) => (change.expand == Some(true)).then_some(change.allow_broken),
-        Change::Delete { allow_broken, .. } => expands.then_some(*allow_broken),
-        Change::Put(_)
-        | Change::Rename { .. }
-        | Change::Undelete { .. }
-        | Change::Owners(_)
-        | Change::RequestRule(_) => None,
+        Change::Settings(change) => change.expand.is_some().then_some(change.allow_broken),
+        Change::Delete { allow_broken, .. } | Change::Undelete { allow_broken, .. } => Some(*allow_broken),
+        Change::Rename { .. } => Some(false),
+        Change::Put(_) | Change::Owners(_) | Change::RequestRule(_) => None,
     }
 }

@@ -6,7 +6,6 @@
 mod follow;
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::secrets::steps::SecretStep;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Denied, Principal, ProjectPermit};
@@ -17,7 +16,6 @@ use hyperion_vault_core::state::table::{restore, secrets};
 
 use crate::Projects;
 use crate::plan::Planner;
-use crate::references::{BrokenEnvironment, BrokenReference, refusal};
 
 const NOT_IN_CONTROL: Denied = Denied::Because(
     "permission denied: only an admin, or an owner of the project that contains a login, can share or withdraw it",
@@ -116,38 +114,6 @@ impl Planner<'_, '_> {
     ) -> Result<(), AppError> {
         if project.environments_with_login(path).next().is_none() && self.controls(all, path)? {
             self.withdraw_login(project, path);
-        }
-        Ok(())
-    }
-
-    /// Refuses a plan that deletes a login which an environment of `project` has as a layer, unless its author allows that.
-    /// Other projects have no veto.
-    pub(crate) fn check_deleted_logins(
-        &mut self,
-        project: &Project,
-        allow_broken: bool,
-    ) -> Result<(), AppError> {
-        let deleted = Vec::from_iter(self.plan.secrets.iter().filter_map(|step| match step {
-            SecretStep::Hide(name, _) => Some(name.clone()),
-            _ => None,
-        }));
-        let all = self.projects.all(self.view)?;
-        for receiver in all.iter().filter(|other| other.id != project.id).chain([project]) {
-            for login in deleted.iter().filter(|name| receiver.login_at(name).is_some()) {
-                for environment in receiver.environments_with_login(login) {
-                    let broken = BrokenEnvironment {
-                        environment: receiver.path_of(&environment.name).map_err(AppError::internal)?,
-                        references: vec![BrokenReference {
-                            variable: String::new(),
-                            message: format!("it has the login {login} as a layer"),
-                        }],
-                    };
-                    if receiver.id == project.id && !allow_broken {
-                        return Err(refusal(&[broken]));
-                    }
-                    self.warn(broken.to_string());
-                }
-            }
         }
         Ok(())
     }

@@ -4,7 +4,9 @@
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::secrets::environments::{can_be_undeleted, project_row};
-use hyperion_vault_app::secrets::resolved::{Form, Source, environment_named, layer_sources, reach, sources};
+use hyperion_vault_app::secrets::resolved::{
+    Form, Loss, Source, environment_named, layer_sources, reach, sources,
+};
 use hyperion_vault_core::auth::ClusterSetting;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Operation, SecretPermit};
@@ -26,22 +28,27 @@ impl Projects {
     }
 
     /// Returns the environment of the permit's secret, if it has one. A preview also inherits the map of its environment.
-    pub fn environment_of(&self, permit: &SecretPermit) -> Result<Option<EnvironmentOfSecret>, AppError> {
-        let view = self.replica.view();
+    pub fn environment_of(
+        &self,
+        view: &View,
+        permit: &SecretPermit,
+    ) -> Result<Option<EnvironmentOfSecret>, AppError> {
         let name = permit.name_for(Operation::Read)?;
-        let Some(row) = project_row(&view, name)? else { return Ok(None) };
+        let Some(row) = project_row(view, name)? else { return Ok(None) };
         let ClusterSetting::Project(project) = &row.setting else { return Ok(None) };
         let Some(environment) = project.environment_at(name) else {
-            let Some(found) = missing_map_above(&view, project, name, self.replica.now(&view)?)? else {
+            let Some(found) = missing_map_above(view, project, name, self.replica.now(view)?)? else {
                 return Ok(None);
             };
             return Ok(self.grants.verified(Some(row))?.map(|_| found));
         };
         let preview = environment_named(project, name).and_then(|(_, preview)| preview);
-        let mut inherited = sources(&view, &self.grants, project, environment, preview)?;
+        let mut inherited = sources(view, &self.grants, project, environment, preview)?;
         let own = inherited.pop().filter(|own| own.form == Form::Map);
         let path = project.path_of(&environment.name).map_err(AppError::internal)?;
-        let has_map = environment.previews.is_some() || own.is_some() || can_be_undeleted(&view, &path)?;
+        let has_map = environment.previews.is_some() || own.is_some() || can_be_undeleted(view, &path)?;
+        let expanded = inherited.iter().filter(|source| source.expands && project.expand.is_none());
+        let expanded = expanded.map(|source| source.path.to_string()).collect();
         let layers = summarize(environment, inherited);
         let found = EnvironmentOfSecret {
             project: project.folder.to_string(),
@@ -49,6 +56,7 @@ impl Projects {
             id: Some(project.id_of(environment)),
             layers,
             expand: project.expand.is_some(),
+            expanded,
             mask: project.mask.is_some(),
             has_map,
             has_renames: project.renames.is_some(),
@@ -76,6 +84,7 @@ fn summarize(environment: &Environment, sources: Vec<Source>) -> Vec<LayerSummar
             path: source.path.to_string(),
             is_folder: source.form == Form::Folder,
             is_lost: source.is_lost(),
+            is_unlisted: source.form == Form::Lost(Loss::Unlisted),
             is_indirect: layer.is_some_and(|layer| layer.is_indirect()),
             prefix: layer.and_then(|layer| layer.prefix.as_ref()).map(ToString::to_string),
         }

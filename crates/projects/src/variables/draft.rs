@@ -7,6 +7,7 @@ use std::sync::Arc;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::secrets::VersionTag;
+use hyperion_vault_app::secrets::environment_check::{Basis, Stack};
 use hyperion_vault_app::secrets::variable_map::{Value, VariableMap};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::project::Project;
@@ -16,7 +17,6 @@ use hyperion_vault_formats::variable_for_key;
 
 use super::versions::{Renames, StoredMap, Versions, compare, previous};
 use super::{ChangeKind, Located, MapPlan, ObjectionKind, Options, Plan, VariableChange, Variables};
-use crate::references::{Basis, Stack};
 
 pub(super) struct Draft<'a> {
     pub(super) variables: Variables<'a>,

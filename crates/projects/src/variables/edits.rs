@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::VersionTag;
+use hyperion_vault_app::secrets::environment_check::Stack;
 use hyperion_vault_app::secrets::resolved::Form;
 use hyperion_vault_app::secrets::variable_map::{Value, VariableMap};
 use hyperion_vault_core::error_code::ErrorCode;
@@ -18,7 +19,6 @@ use hyperion_vault_formats::variable_for_key;
 use super::draft::{Draft, DraftMap, variable_of};
 use super::versions::{StoredMap, previous, renames_of};
 use super::{ChangeKind, Edit, EditKind, Located, Objection, ObjectionKind};
-use crate::references::Stack;
 
 /// The most edits in one change that go through whole maps: renames, and restores without a name or a version.
 const COSTLY_EDITS_MAX: usize = 256;
@@ -203,7 +203,7 @@ impl Draft<'_> {
         let is_exact = self.options.has_exact_keys;
         let has_map = |stack: &&Stack| stack.sources.iter().any(|source| source.contains(&at.name));
         let expands =
-            self.options.file.expands || self.stacks.iter().filter(has_map).any(|stack| stack.expands);
+            self.options.file.expands || self.stacks.iter().filter(has_map).any(|stack| stack.expands());
         let map = self.map(&at.name)?;
         let Some(from) = map.keys_of(from, is_exact).into_iter().next() else { return Ok(Effect::Missing) };
         if variable_for_key(to).is_none_or(|variable| variable != to) || to.len() > KEY_BYTES_MAX {
@@ -233,7 +233,7 @@ impl Draft<'_> {
         at: &Located,
         renaming: &Renaming<'_>,
     ) -> Result<(), AppError> {
-        let expanded = self.stacks.iter().filter(|stack| stack.expands || self.options.file.expands);
+        let expanded = self.stacks.iter().filter(|stack| stack.expands() || self.options.file.expands);
         let later = expanded.map(|stack| {
             let later = stack.sources.iter().skip_while(|source| source.path != at.name).skip(1);
             Vec::from_iter(later.filter(|source| source.form == Form::Map).map(|source| at.at(&source.path)))

@@ -5,14 +5,13 @@ use std::fmt;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::VersionTag;
+use hyperion_vault_app::secrets::environment_check::{BrokenEnvironment, listed, refusal};
 use hyperion_vault_app::secrets::variable_map::Value;
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::name::{Author, SecretName};
 use hyperion_vault_core::secret::VersionNumber;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::variable_change::{ChangeId, Reason};
-
-use crate::references::{BrokenEnvironment, listed, refusal};
 
 /// One step of a change. It sees the steps before it.
 pub struct Edit {

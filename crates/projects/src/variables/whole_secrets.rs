@@ -1,18 +1,20 @@
-//! Checks a write of whole secrets, such as the single values of a folder environment, which is no change of a map's keys.
+//! Tells beforehand what the check of writes would say about several writes or deletions of whole secrets, such as the single
+//! values of a folder environment.
 
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::secrets::environment_check::{Check, OpenedStack, Stack, stacks};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Operation, Principal};
-use hyperion_vault_core::project::Project;
 use hyperion_vault_core::secret::SecretKind;
-use hyperion_vault_formats::resolve::{self, Content, Inputs, Problem, inspect};
+use hyperion_vault_core::state::Command;
+use hyperion_vault_core::state::command::DeleteSecret;
+use hyperion_vault_core::state::table::secrets;
+use hyperion_vault_formats::resolve::{self, Content, Problem};
 
 use super::check::conceal;
 use super::{BrokenEnvironment, BrokenReference, Located, Variables};
-use crate::references::{Basis, OpenedStack, Stack, keep_new};
 
-/// A secret without content is removed.
-type Proposed<'a> = (Located, Option<Content<'a>>);
+type Proposed<'a> = (Located, Content<'a>);
 
 impl Variables<'_> {
     /// Returns the environments that would fail to start if each of the named secrets, which need not exist, had the
@@ -28,9 +30,20 @@ impl Variables<'_> {
             if !at.caller.may(Operation::Create, &at.name) {
                 at.authorize_edit()?;
             }
-            proposed.push((at, Some(*content)));
+            proposed.push((at, *content));
         }
-        self.check_all(&proposed).await
+        let view = self.projects.replica.view();
+        let names = Vec::from_iter(proposed.iter().map(|(at, _)| at.name.clone()));
+        let mut check = self.projects.secrets.begin_check();
+        let mut opened = OpenedStack::default();
+        let mut broken = Vec::new();
+        for stack in stacks(&view, &self.projects.grants, &names)? {
+            let inside = Vec::from_iter(proposed.iter().filter(|(at, _)| stack.has(&at.name)));
+            if !inside.is_empty() && check.open(&mut opened, &view, &stack).await? {
+                broken.extend(self.check_proposed(&mut check, &stack, &opened, &inside)?);
+            }
+        }
+        Ok(broken)
     }
 
     /// Like [`Variables::check_secrets`], for a deletion or move of the secrets `names` in the caller's mount.
@@ -39,78 +52,48 @@ impl Variables<'_> {
         caller: &Principal,
         names: &[&SecretName],
     ) -> Result<Vec<BrokenEnvironment>, AppError> {
-        let mut proposed = Vec::new();
-        for name in names.iter().copied() {
+        let replica = &self.projects.replica;
+        let view = replica.view();
+        let mut deletions = Vec::new();
+        for name in std::collections::BTreeSet::from_iter(names.iter().copied()) {
             if !caller.may(Operation::Delete, name) {
                 caller.authorize(Operation::DeleteRecoverably, name)?;
             }
-            proposed.push((Located { caller: caller.clone(), name: name.clone() }, None));
-        }
-        self.check_all(&proposed).await
-    }
-
-    async fn check_all(&self, proposed: &[Proposed<'_>]) -> Result<Vec<BrokenEnvironment>, AppError> {
-        let view = self.projects.replica.view();
-        let mut projects = Vec::<Project>::new();
-        for (at, _) in proposed {
-            if !projects.iter().any(|project| project.contains(&at.name)) {
-                projects.extend(self.project_of(&view, &at.name)?);
+            if secrets::exists(&*view, name)? && replica.supplies_variables(std::slice::from_ref(name))? {
+                deletions.push(Command::DeleteSecret(DeleteSecret { name: name.clone() }));
             }
+            tokio::task::coop::consume_budget().await;
         }
-        let mut broken = Vec::new();
-        let mut opened = OpenedStack::default();
-        for project in &projects {
-            let stacks = self.projects.stacks(&view, project)?;
-            for stack in &stacks {
-                let is_inside =
-                    |(at, _): &&Proposed<'_>| stack.sources.iter().any(|it| it.contains(&at.name));
-                let inside = Vec::from_iter(proposed.iter().filter(is_inside));
-                if !inside.is_empty()
-                    && opened
-                        .open(&self.projects.secrets, &view, &stack.sources, &mut Basis::default())
-                        .await?
-                {
-                    broken.extend(self.check_proposed(stack, &stacks, &opened, &inside)?);
-                }
-            }
-        }
-        Ok(broken)
+        let after = replica.view_after(&view, &deletions)?;
+        let names = Vec::from_iter(deletions.iter().flat_map(Command::written_names));
+        let reader = self.is_read_address_allowed.then_some(caller);
+        self.projects.secrets.begin_check().compare(&view, &after, &names, reader).await
     }
 
     fn check_proposed(
         &self,
+        check: &mut Check<'_>,
         stack: &Stack,
-        all: &[Stack],
         opened: &OpenedStack,
         proposed: &[&Proposed<'_>],
     ) -> Result<Option<BrokenEnvironment>, AppError> {
         let Some((Located { caller, .. }, _)) = proposed.first() else { return Ok(None) };
-        let stored = opened.inputs(stack)?;
+        let stored = opened.inputs()?;
         let mut changed = stored.clone();
         for (at, content) in proposed {
-            let name = at.name.as_str();
-            match content {
-                Some(content) => {
-                    put(
-                        &mut changed,
-                        resolve::Secret::new(name, SecretKind::Manual, *content, stack.expands),
-                    );
-                }
-                None => remove(&mut changed, name),
-            }
+            let expands = stack.sources.iter().any(|source| source.expands && source.contains(&at.name));
+            put(&mut changed, resolve::Secret::new(at.name.as_str(), SecretKind::Manual, *content, expands));
         }
-        let (before, mut known) = inspect(&Inputs::new(caller.mount.path(), &stored), &[]);
-        let (after, mut new) = inspect(&Inputs::new(caller.mount.path(), &changed), &[]);
         let is_readable = self.is_read_address_allowed && opened.is_readable_by(caller);
         let is_typed = |problem: &Problem| proposed.iter().any(|(at, _)| at.name.as_str() == problem.source);
         // Otherwise, an author who can't read a secret could test what it refers to.
-        known.retain(|problem| is_readable || !is_typed(problem));
-        keep_new(&mut new, &known);
-        stack.excuse_if_layer(all, &before, &mut new);
+        let is_rewritten = |problem: &Problem| !is_readable && is_typed(problem);
+        let (_, after, mut new) =
+            check.new_faults(stack, caller.mount.path(), [&stored, &changed], &[], is_rewritten)?;
         let references = if is_readable {
             new.iter().map(BrokenReference::from).collect()
         } else {
-            conceal(&mut new, &after, is_typed)
+            conceal(&mut new, &after, true, is_typed)
         };
         Ok((!new.is_empty()).then(|| BrokenEnvironment { environment: stack.name.clone(), references }))
     }
@@ -125,11 +108,5 @@ fn put<'a>(sources: &mut [resolve::Source<'a>], secret: resolve::Secret<'a>) {
             let at = source.secrets.partition_point(|stored| stored.name < secret.name);
             source.secrets.insert(at, secret);
         }
-    }
-}
-
-fn remove(sources: &mut [resolve::Source<'_>], name: &str) {
-    for source in sources {
-        source.secrets.retain(|stored| stored.name != name);
     }
 }

@@ -92,7 +92,7 @@ impl Components {
             self.membership_ends(),
             Arc::new(QuotaProblems(Arc::clone(&self.replica))),
             Arc::new(ExpiringSecrets::new(Arc::clone(&self.replica))),
-            Arc::new(BrokenEnvironments::new(Arc::clone(&self.secrets), Arc::clone(&self.grants))),
+            Arc::new(BrokenEnvironments(Arc::clone(&self.replica))),
             Arc::new(self.notifications()),
             Arc::new(MasterKeyExpiry(Arc::clone(self.keys.ring.current()))),
             Arc::new(RewrapProblems {

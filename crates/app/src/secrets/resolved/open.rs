@@ -76,7 +76,7 @@ impl Listed {
     }
 }
 
-fn stored_secrets(view: &View, Source { path, form }: &Source) -> Result<Vec<Secret>, AppError> {
+fn stored_secrets(view: &View, Source { path, form, .. }: &Source) -> Result<Vec<Secret>, AppError> {
     match form {
         Form::Lost(_) => return Ok(Vec::new()),
         Form::Map | Form::Login { .. } => return Ok(Vec::from_iter(secrets::get(&**view, path)?)),
@@ -171,11 +171,12 @@ pub(super) async fn concurrently<T>(
     KeyTimeout::begin().of(stream::iter(work).buffered(CONCURRENT_UNWRAPS).try_collect()).await
 }
 
-/// Returns the input of [`resolve::Inputs::new`], without the lost sources. `expands` is the project's setting.
-pub fn inputs(opened: &[OpenedSource], expands: bool) -> Result<Vec<resolve::Source<'_>>, AppError> {
+/// Returns the input of [`resolve::Inputs::new`], without the lost sources.
+pub fn inputs(opened: &[OpenedSource]) -> Result<Vec<resolve::Source<'_>>, AppError> {
     let mut sources = Vec::with_capacity(opened.len());
     for OpenedSource { source, secrets } in opened {
-        let secrets = secrets.iter().map(|secret| input(secret, expands)).collect::<Result<Vec<_>, _>>()?;
+        let secrets =
+            secrets.iter().map(|secret| input(secret, source.expands)).collect::<Result<Vec<_>, _>>()?;
         let Some(&first) = secrets.first() else { continue };
         match &source.form {
             Form::Map => sources.push(resolve::Source::single(first)),

@@ -1,13 +1,13 @@
 //! All that a resolved read needs from the state except the values, and the version that stands for it.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use hyperion_vault_audit::SeenVersion;
 use hyperion_vault_core::auth::ClusterSetting;
 use hyperion_vault_core::history::CustomMetadata;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::rotation::expired;
-use hyperion_vault_core::secret::{SecretFormat, VersionNumber};
+use hyperion_vault_core::secret::{SecretFormat, SecretId, VersionNumber};
 use hyperion_vault_core::time::Timestamp;
 use sha2::{Digest, Sha256};
 
@@ -31,7 +31,8 @@ const VERSION_END: u64 = 1 << 31;
 pub struct Plan {
     /// The last one is the environment or preview itself.
     pub(super) listed: Vec<Listed>,
-    pub(super) expands: bool,
+    /// Whether its own map has a reference, once a read has needed to know.
+    pub(super) has_references: OnceLock<bool>,
     /// Covers everything that decides the variables. It says nothing about their values.
     pub(super) digest: [u8; 32],
     is_preview: bool,
@@ -39,7 +40,8 @@ pub struct Plan {
     made_at: Timestamp,
 }
 
-pub(super) fn is_resolved_version(number: VersionNumber) -> bool {
+#[must_use]
+pub fn is_resolved_version(number: VersionNumber) -> bool {
     (VERSION_MIN..VERSION_END).contains(&number.get())
 }
 
@@ -55,11 +57,10 @@ impl Plan {
         let Some((environment, preview)) = environment_named(project, name) else { return Ok(None) };
         let sources = sources(view, grants, project, environment, preview)?.into_iter();
         let listed = sources.map(|source| Listed::of(view, source, now)).collect::<Result<Vec<_>, _>>()?;
-        let expands = project.expand.is_some();
         Ok(Some(Plan {
-            digest: digest(&listed, expands),
+            digest: digest(&listed),
             listed,
-            expands,
+            has_references: OnceLock::new(),
             is_preview: preview.is_some(),
             project_updated_at: row.updated_at,
             made_at: now,
@@ -100,27 +101,39 @@ impl Plan {
         })
     }
 
-    /// Whether a plain read would mislead a service. A map that inherits and expands nothing is complete as it is stored,
-    /// and the other secrets beside previews are no previews.
-    pub(super) fn differs_from_stored(&self) -> bool {
+    /// Whether the stored form may be less than the whole. The other secrets beside previews are no previews.
+    pub(super) fn may_be_composed(&self) -> bool {
         let is_map = self.own_secret().map(|member| member.secret.format == SecretFormat::Map);
         if is_map == Some(false) || (self.is_preview && is_map.is_none()) {
             return false;
         }
-        self.expands || self.listed.len() > 1 || self.listed.iter().any(|it| it.source.form == Form::Folder)
+        self.listed.len() > 1
+            || self.listed.iter().any(|it| it.source.expands || it.source.form == Form::Folder)
+    }
+
+    /// Whether the environment's own map or folder is missing or deleted.
+    #[must_use]
+    pub fn is_missing(&self) -> bool {
+        self.listed.last().is_none_or(|own| own.source.is_lost())
+    }
+
+    /// The ID under which it appears as a secret. It is that of no stored secret.
+    pub(super) fn id(&self) -> SecretId {
+        SecretId::from_bytes(self.digest.last_chunk().copied().unwrap_or_default())
     }
 
     pub(super) fn members(&self) -> impl Iterator<Item = &Member> {
         self.listed.iter().flat_map(|it| &it.members)
     }
 
-    fn own_secret(&self) -> Option<&Member> {
+    pub(super) fn own_secret(&self) -> Option<&Member> {
         self.listed.last().filter(|own| own.source.form == Form::Map)?.members.first()
     }
 }
 
 /// A restore can give a version's number to another value, but not its time.
-pub(super) fn digest(listed: &[Listed], expands: bool) -> [u8; 32] {
+pub(super) fn digest(listed: &[Listed]) -> [u8; 32] {
+    let expands = listed.last().is_some_and(|own| own.source.expands);
     let mut digest = Sha256::new().chain_update([u8::from(expands)]);
     for Listed { source, members, .. } in listed {
         let form = match &source.form {
@@ -130,6 +143,9 @@ pub(super) fn digest(listed: &[Listed], expands: bool) -> [u8; 32] {
             Form::Lost(_) => "lost",
         };
         digest.update(format!("{form} {} ", members.len()));
+        if source.expands != expands {
+            digest.update("expanded ");
+        }
         for member in members {
             digest.update(member.secret.id.as_bytes());
             digest.update(member.secret.current.get().to_be_bytes());

@@ -12,6 +12,7 @@ use parking_lot::RwLock;
 use super::Plan;
 use super::open::{Member, concurrently};
 use crate::error::AppError;
+use crate::limits::memory;
 use crate::ports::View;
 use crate::secrets::Secrets;
 use crate::secrets::read::current_version;
@@ -47,6 +48,7 @@ impl Secrets {
         let context = context(plan, mount);
         let sealed = self.resolved.results.0.read().sealed.get(&context).cloned();
         let Some(sealed) = sealed else { return Ok(None) };
+        memory::reserve_values(sealed.len() as u64).await?;
         let unwrapping = Vec::from_iter(plan.members().map(|member| self.serve_key(view, member)));
         let key = concurrently(unwrapping).await?.pop();
         // It fails if the version has been encrypted again under a new data key.

@@ -3,7 +3,8 @@
 use hyperion_vault_core::auth::ClusterSetting;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::project::{Environment, Layer, Place, Project, Reach};
-use hyperion_vault_core::state::table::secrets;
+use hyperion_vault_core::state::WHOLE_ENVIRONMENTS_SINCE;
+use hyperion_vault_core::state::table::{meta, secrets};
 
 use crate::error::AppError;
 use crate::ports::View;
@@ -15,6 +16,8 @@ use crate::state::grants::GrantVerifier;
 pub struct Source {
     pub path: SecretName,
     pub form: Form,
+    /// Whether references in its values are expanded.
+    pub expands: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +34,9 @@ pub enum Loss {
     Withdrawn,
     /// The secret does not exist or is deleted, or the folder is empty.
     Missing,
+    /// A layer inherits it, but the environment does not list it, and so its readers have no right to it. Only a record from
+    /// before 0.10.0 can have that.
+    Unlisted,
 }
 
 impl Source {
@@ -69,18 +75,44 @@ pub fn sources(
     environment: &Environment,
     preview: Option<&SecretName>,
 ) -> Result<Vec<Source>, AppError> {
-    let reach = reach(view, grants, project, environment)?;
+    let others = other_projects(view, grants, project, environment)?;
+    let reach = project.reach(environment, &others).map_err(AppError::internal)?;
     let mut sources = layer_sources(view, project, environment, &reach)?;
+    for (owner, layer) in project.layers_in_force(environment, &others) {
+        inherit(view, &mut sources, owner, layer, &reach.own.path)?;
+    }
+    let expands = project.expand.is_some();
     // Previews only add to the variables of the map, so they are never the variables of their environment.
     let is_folder = reach.own.is_folder && environment.previews.is_none();
-    let own = source_at(view, &Place { path: reach.own.path, is_folder })?;
+    let own = source_at(view, &Place { path: reach.own.path, is_folder }, expands)?;
     if preview.is_none() || !own.is_lost() || can_be_undeleted(view, &own.path)? {
         sources.push(own);
     }
     if let Some(path) = preview {
-        sources.push(source_at(view, &Place { path: path.clone(), is_folder: false })?);
+        sources.push(source_at(view, &Place { path: path.clone(), is_folder: false }, expands)?);
     }
     Ok(sources)
+}
+
+/// Makes the `sources` of the environment at `own` agree with one of its layers, which belongs to `owner`: what the layer
+/// inherits must be among them, and the references that it expands are expanded here too.
+fn inherit(
+    view: &View,
+    sources: &mut Vec<Source>,
+    owner: &Project,
+    layer: &Environment,
+    own: &SecretName,
+) -> Result<(), AppError> {
+    let path = owner.path_of(&layer.name).map_err(AppError::internal)?;
+    for path in layer.layers().iter().map(|it| &it.path).chain([&path]).filter(|path| *path != own) {
+        if let Some(source) = sources.iter_mut().find(|source| source.path == *path) {
+            source.expands |= owner.expand.is_some();
+        } else if meta::feature_level(&**view)? >= WHOLE_ENVIRONMENTS_SINCE {
+            sources
+                .insert(0, Source { path: path.clone(), form: Form::Lost(Loss::Unlisted), expands: false });
+        }
+    }
+    Ok(())
 }
 
 /// Returns one source for each of the environment's layers.
@@ -90,17 +122,18 @@ pub fn layer_sources(
     environment: &Environment,
     reach: &Reach,
 ) -> Result<Vec<Source>, AppError> {
+    let expands = project.expand.is_some();
     let source_of = |layer: &Layer| {
         let Some(place) = reach.layers.iter().find(|place| place.path == layer.path) else {
-            return Ok(Source { path: layer.path.clone(), form: Form::Lost(Loss::Withdrawn) });
+            return Ok(Source { path: layer.path.clone(), form: Form::Lost(Loss::Withdrawn), expands });
         };
-        let Some(prefix) = &layer.prefix else { return source_at(view, place) };
+        let Some(prefix) = &layer.prefix else { return source_at(view, place, expands) };
         let stored = secrets::get(&**view, &layer.path)?;
         let form = match project.login_of(layer).zip(stored) {
             Some((shared, stored)) if shared.is(&stored) => Form::Login { prefix: prefix.to_string() },
             Some(_) | None => Form::Lost(Loss::Missing),
         };
-        Ok(Source { path: layer.path.clone(), form })
+        Ok(Source { path: layer.path.clone(), form, expands })
     };
     environment.layers().iter().map(source_of).collect()
 }
@@ -112,6 +145,17 @@ pub fn reach(
     project: &Project,
     environment: &Environment,
 ) -> Result<Reach, AppError> {
+    project
+        .reach(environment, &other_projects(view, grants, project, environment)?)
+        .map_err(AppError::internal)
+}
+
+fn other_projects(
+    view: &View,
+    grants: &GrantVerifier,
+    project: &Project,
+    environment: &Environment,
+) -> Result<Vec<Project>, AppError> {
     let mut others = Vec::new();
     for layer in environment.layers().iter().filter(|it| it.project != project.id && it.prefix.is_none()) {
         if let Some(row) = project_row(view, &layer.path)?
@@ -120,11 +164,11 @@ pub fn reach(
             others.push(*other);
         }
     }
-    project.reach(environment, &others).map_err(AppError::internal)
+    Ok(others)
 }
 
 /// The variables of an environment that has both a map and a folder are those of the map, even if it was deleted.
-fn source_at(view: &View, Place { path, is_folder }: &Place) -> Result<Source, AppError> {
+fn source_at(view: &View, Place { path, is_folder }: &Place, expands: bool) -> Result<Source, AppError> {
     let scope = secrets::Scope { mount: path.mount(), prefix: &format!("{path}/") };
     let form = if secrets::exists(&**view, path)? {
         Form::Map
@@ -136,5 +180,5 @@ fn source_at(view: &View, Place { path, is_folder }: &Place) -> Result<Source, A
     } else {
         Form::Lost(Loss::Missing)
     };
-    Ok(Source { path: path.clone(), form })
+    Ok(Source { path: path.clone(), form, expands })
 }

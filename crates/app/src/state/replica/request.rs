@@ -39,6 +39,10 @@ struct Request {
     standing_time: Option<Timestamp>,
     notices: Vec<String>,
     has_temporary_read: bool,
+    insists: bool,
+    uses_stored_form: bool,
+    /// The caller of a change, if reads are allowed from their address.
+    reader: Option<Box<Principal>>,
 }
 
 /// How current the state is from which a request makes its decisions.
@@ -70,6 +74,9 @@ pub fn scope<F: Future>(work: F) -> impl Future<Output = F::Output> {
         standing_time: None,
         notices: Vec::new(),
         has_temporary_read: false,
+        insists: false,
+        uses_stored_form: false,
+        reader: None,
     };
     REQUEST.scope(RefCell::new(request), work)
 }
@@ -143,6 +150,35 @@ pub(crate) fn note_temporary_read() {
 #[must_use]
 pub fn has_temporary_read() -> bool {
     with(|request| request.has_temporary_read).unwrap_or(false)
+}
+
+/// Lets the request's changes stop an environment from starting, or a rotation from working.
+pub fn insist() {
+    with(|request| request.insists = true);
+}
+
+#[must_use]
+pub fn insists() -> bool {
+    with(|request| request.insists).unwrap_or(false)
+}
+
+/// Declares that the maps which the request writes are in their stored form, and hold nothing that they inherit.
+pub fn use_stored_form() {
+    with(|request| request.uses_stored_form = true);
+}
+
+pub(crate) fn uses_stored_form() -> bool {
+    with(|request| request.uses_stored_form).unwrap_or(false)
+}
+
+/// Lets the refusal of a change name the variables of the environments that `caller` may read.
+pub fn set_reader(caller: &Principal) {
+    with(|request| request.reader = Some(Box::new(caller.clone())));
+}
+
+#[must_use]
+pub fn reader() -> Option<Box<Principal>> {
+    with(|request| request.reader.clone())?
 }
 
 pub(crate) fn note_signing(generation: u32) {

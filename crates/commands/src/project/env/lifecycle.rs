@@ -13,6 +13,7 @@ use hyperion_vault_formats::Entries;
 
 use crate::confirm::confirm;
 use crate::failure::UsageError;
+use crate::insist::Insist;
 use crate::output::{printable, report_error};
 use crate::project::change::ChangeOptions;
 use crate::project::registration::Registration;
@@ -63,6 +64,8 @@ pub(super) struct RenameArgs {
     /// New name
     #[arg(value_parser = parse_environment)]
     to: String,
+    #[command(flatten)]
+    insist: Insist,
     #[command(flatten)]
     options: ChangeOptions,
 }
@@ -183,7 +186,7 @@ async fn rename(
     let send = async |client: &Client, dry_run: bool| {
         let request =
             RenameProjectRequest { environment: Some(args.name.clone()), to: args.to.clone(), dry_run };
-        client.rename_project(name, &request).await
+        args.insist.apply(client).rename_project(name, &request).await
     };
     if !args.options.run(client, Some("yes"), send).await? || args.name == args.to {
         return Ok(());

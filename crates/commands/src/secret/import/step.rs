@@ -175,7 +175,11 @@ impl Step {
         self.changes.is_none() && matches!(self.material, Material::Map(_))
     }
 
-    pub(super) async fn apply(&self, client: &Client) -> Result<(), ClientError> {
+    pub(super) async fn apply(
+        &self,
+        client: &Client,
+        prepare: impl Fn(&Client) -> Client,
+    ) -> Result<(), ClientError> {
         let mut request = UpdateSecretRequest {
             custom_metadata: self.custom_metadata.clone(),
             ..UpdateSecretRequest::default()
@@ -184,8 +188,8 @@ impl Step {
             request = request.with_value(&self.material);
         }
         match &self.updater {
-            Some(updater) => updater.update_secret(&self.name, &request).await.map(drop),
-            None => client.create_secret(&request.into_create(&self.name)).await.map(drop),
+            Some(updater) => prepare(updater).update_secret(&self.name, &request).await.map(drop),
+            None => prepare(client).create_secret(&request.into_create(&self.name)).await.map(drop),
         }
     }
 

@@ -38,6 +38,10 @@ pub struct Conditional {
     /// Whom the change log names, if the command has no author of its own.
     #[n(6)]
     pub author: Option<Author>,
+    /// Set for a write that was checked together with other secrets. It advances the settings revision, so that of two
+    /// such writes the second is checked again.
+    #[n(7)]
+    pub is_exclusive: Option<bool>,
 }
 
 /// A version check for commands that don't have their own.
@@ -70,6 +74,7 @@ impl From<Command> for Conditional {
                 keys: None,
                 not_before: None,
                 author: None,
+                is_exclusive: None,
             },
         }
     }
@@ -168,7 +173,9 @@ impl Command {
     /// listed, so that a new command is safe by default. None of them may change a role, a group or a mount, because
     /// cached permissions rely on that.
     pub(in crate::state) fn may_change_settings(&self) -> bool {
-        if self.token_issue().is_some_and(|issue| issue.changes_existing_entity()) {
+        if self.token_issue().is_some_and(|issue| issue.changes_existing_entity())
+            || matches!(self, Command::Conditional(Conditional { is_exclusive: Some(true), .. }))
+        {
             return true;
         }
         !self.is_versioned_write()

@@ -48,6 +48,7 @@ fn conditional(command: Command, settings_revision: Option<u64>, id: Option<u8>)
         keys: None,
         not_before: None,
         author: None,
+        is_exclusive: None,
         command: Box::new(command),
         settings_revision,
         key,
@@ -61,6 +62,17 @@ fn rejects_stale_settings_revision() {
     run(&mut rows, 0, create_metadata("a")).unwrap();
     assert_eq!(run(&mut rows, 0, conditional(delete("a"), Some(0), None)), Err(Refusal::SettingsChanged));
     assert_eq!(run(&mut rows, 0, conditional(delete("a"), Some(1), None)), Ok(()));
+}
+
+#[test]
+fn exclusive_write_advances_the_revision() {
+    let mut rows = at_level(CONDITIONS_SINCE);
+    for (name, is_exclusive, steps) in [("a", None, 0), ("b", Some(true), 1)] {
+        run(&mut rows, 0, create_metadata(name)).unwrap();
+        let before = meta::settings_revision(&rows).unwrap();
+        run(&mut rows, 0, Command::Conditional(Conditional { is_exclusive, ..delete(name).into() })).unwrap();
+        assert_eq!(meta::settings_revision(&rows), Ok(before + steps));
+    }
 }
 
 #[test]

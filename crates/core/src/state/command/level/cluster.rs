@@ -9,7 +9,9 @@ use crate::state::command::{
     RequestCompaction, RewrapKeys, RewrappedVersion, RowPurpose, SetEnginePause, SetKeyRing, SetMountKey,
     StoreRecoveryCopies, TimeCommand, UsageCommand,
 };
-use crate::state::feature_level::{CONDITIONS_SINCE, FIRST_FEATURE_LEVEL, TIMELINE_SINCE};
+use crate::state::feature_level::{
+    CONDITIONS_SINCE, FIRST_FEATURE_LEVEL, TIMELINE_SINCE, WHOLE_ENVIRONMENTS_SINCE,
+};
 use crate::state::table::health::{ProblemRecord, Silence, StoreOutcome};
 use crate::state::table::timeline::Settled;
 
@@ -23,6 +25,7 @@ levels! {
         command => Command::level(command),
         not_before => since(TIMELINE_SINCE, not_before.is_some()),
         author => since(NOTIFICATIONS_SINCE, author.is_some()),
+        is_exclusive => since(WHOLE_ENVIRONMENTS_SINCE, is_exclusive.is_some()),
     }
     RequestCompaction { unused }
 
