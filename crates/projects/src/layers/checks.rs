@@ -125,6 +125,8 @@ impl Projects {
 /// The withdrawal of a share is never checked, because taking access away must always work.
 fn allows_broken(change: &Change) -> Option<bool> {
     match change {
+        // An undo may only restore the order.
+        Change::Layers(change) if change.undo.is_some() => Some(change.allow_broken),
         Change::Layers(change) => {
             let only_shares =
                 change.add.is_empty() && change.remove.is_empty() && !change.environments.is_empty();
