@@ -299,7 +299,11 @@
     // Empty fields show nothing, and their user may be away to fetch a value.
     if (cells.length && cells.every((cell) => cell.firstElementChild.value === '')) return
     for (const cell of cells) cell.firstElementChild.hidden = true
-    find('.about .open, .theirs')?.remove()
+    for (const shown of document.querySelectorAll('.about .open, .resolved')) shown.remove()
+    for (const replaced of document.querySelectorAll('.old .open')) {
+      Object.assign(replaced, { className: 'seal', textContent: '' })
+      find('#reveal-current').hidden = false
+    }
     find('#conceal')?.click()
   }
   for (const name of ['htmx:load', 'input', 'keydown', 'pointerdown']) {

@@ -41,14 +41,14 @@ pub(crate) fn until(then: Timestamp, now: Timestamp) -> String {
     }
 }
 
-/// Formats a day and time, such as `today, 03:30` or `10 December, 16:41`.
+/// Formats a day and time, such as `today, 03:30 UTC` or `10 December, 16:41 UTC`.
 pub(crate) fn at(then: Timestamp, now: Timestamp) -> String {
-    format!("{}, {}", day_name(then, now), civil(then).strftime("%H:%M"))
+    format!("{}, {}", day_name(then, now), civil(then).strftime("%H:%M UTC"))
 }
 
 /// Returns the time of day if `then` is today, and the day otherwise.
 pub(crate) fn since(then: Timestamp, now: Timestamp) -> String {
-    if day(then) == day(now) { civil(then).strftime("%H:%M").to_string() } else { day_name(then, now) }
+    if day(then) == day(now) { civil(then).strftime("%H:%M UTC").to_string() } else { day_name(then, now) }
 }
 
 /// Formats the time of day, such as `09:41:22`.
@@ -215,13 +215,13 @@ mod tests {
 
     #[test]
     fn formats_day_and_time() {
-        assert_eq!(at(NOW, NOW), "today, 09:42");
-        assert_eq!(at(before(DAY), NOW), "yesterday, 09:42");
-        assert_eq!(at(after(DAY), NOW), "tomorrow, 09:42");
-        assert_eq!(at(before(2 * DAY), NOW), "10 December, 09:42");
-        assert_eq!(at(after(60 * DAY), NOW), "10 February 2027, 09:42");
+        assert_eq!(at(NOW, NOW), "today, 09:42 UTC");
+        assert_eq!(at(before(DAY), NOW), "yesterday, 09:42 UTC");
+        assert_eq!(at(after(DAY), NOW), "tomorrow, 09:42 UTC");
+        assert_eq!(at(before(2 * DAY), NOW), "10 December, 09:42 UTC");
+        assert_eq!(at(after(60 * DAY), NOW), "10 February 2027, 09:42 UTC");
         assert!(at(Timestamp::from_unix_ms(u64::MAX), NOW).contains("9999"), "timestamp should be clamped");
-        assert_eq!(since(before(HOUR), NOW), "08:42");
+        assert_eq!(since(before(HOUR), NOW), "08:42 UTC");
         assert_eq!(clock(NOW).to_string(), "09:42:00");
     }
 

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use axum::http::StatusCode;
 use axum::response::Response;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::policy::Denied;
 use hyperion_vault_core::redact::mask_credentials;
 use hyperion_vault_pipeline::RequestError;
@@ -106,6 +107,10 @@ impl HandlerError {
     /// Returns a message to display in the form if the user can correct the error, or `self` otherwise.
     pub(crate) fn into_form_message(self) -> Result<String, HandlerError> {
         match self {
+            HandlerError::Request(RequestError::App(AppError::Rejected(
+                ErrorCode::ForceRequired,
+                reason,
+            ))) => Ok(sentence(without_option(&reason))),
             HandlerError::Request(RequestError::App(
                 AppError::Invalid(reason)
                 | AppError::Rejected(_, reason)
@@ -115,6 +120,14 @@ impl HandlerError {
             other => Err(other),
         }
     }
+}
+
+/// Leaves out a refusal's closing advice to pass an option of the CLI. A page that can insist has a button for that.
+fn without_option(refusal: &str) -> &str {
+    refusal
+        .rsplit_once("; ")
+        .filter(|(_, advice)| advice.contains("--allow-broken"))
+        .map_or(refusal, |(reason, _)| reason)
 }
 
 pub(crate) fn denial(denied: &Denied, advice: Option<&str>) -> String {

@@ -6,7 +6,9 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::OpenedSecret;
 use hyperion_vault_core::secret::SecretFormat;
 use hyperion_vault_crypto::{Plaintext as Bytes, SecretPayload};
-use hyperion_vault_formats::{Entries, Entry, OutputFormat, VariableError, Variables, read_map, write};
+use hyperion_vault_formats::{
+    Entries, Entry, OutputFormat, VariableError, Variables, read_map, variable_for_key, write,
+};
 use zeroize::Zeroizing;
 
 use crate::view::{Change, Content, Difference, DifferenceRow, DisplayValue, Plaintext, Value, ValueFormat};
@@ -106,7 +108,7 @@ pub(crate) fn masked(format: SecretFormat) -> Content {
     }
 }
 
-/// Returns the value of `key`. An empty key selects the opaque value, the password, or the stored map as a `.env` file.
+/// Returns the value of `key`. An empty key selects the opaque value, the password, or the whole map as a `.env` file.
 pub(crate) fn select_value(payload: &SecretPayload, key: &str) -> Result<Zeroizing<Vec<u8>>, AppError> {
     match payload {
         SecretPayload::Opaque(value) => Ok(copy(value)),
@@ -181,7 +183,11 @@ pub(crate) fn folder_as_env<'a>(
 fn as_env(json: &Bytes) -> Result<Zeroizing<Vec<u8>>, AppError> {
     let mut environment = Environment::default();
     for (key, entry) in entries(json)?.iter() {
-        environment.add(key, Naming::Key(key), entry.text().as_bytes())?;
+        // A resolved environment can have one variable under the spellings of several of its sources.
+        let earlier = variable_for_key(key).and_then(|variable| environment.all.get(&variable));
+        if earlier.is_none_or(|earlier| earlier.text() != entry.text()) {
+            environment.add(key, Naming::Key(key), entry.text().as_bytes())?;
+        }
     }
     environment.serialize()
 }

@@ -46,7 +46,7 @@ pub use audit::{Audit, AuditFilter, AuditOutcome, AuditRecord, AuditResource, In
 pub use cli_login::ApproveLogin;
 pub use compare::{Cell, Compare, Comparison, ComparisonFilter, ComparisonRow, FoundKeys, Project};
 pub use difference::{Change, Difference, DifferenceRow};
-pub use draft::{Draft, Editor, Intent, Place};
+pub use draft::{Draft, Editor, Expansion, Export, Intent, Place};
 pub use edit::{
     Alphabet, Edit, EditPermissions, Entry, EnvLine, ExistingSecret, Format, Generated, Generator,
     ImportEffect, Pair, Settings,

@@ -4,6 +4,7 @@
 
 mod caution;
 mod clipboard;
+mod current;
 mod draft;
 mod editor;
 mod edits;
@@ -17,10 +18,11 @@ mod renamed;
 mod review;
 mod rows;
 mod search;
+mod sides;
 mod stored;
 mod whole;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use hyperion_vault_app::error::AppError;
@@ -34,7 +36,8 @@ use hyperion_vault_pipeline::Call;
 use hyperion_vault_pipeline::query::parse_number;
 
 pub(crate) use self::editor::submit;
-use self::layers::{Inheritance, Recorded};
+use self::layers::Inheritance;
+use self::sides::Sides;
 pub(crate) use self::stored::unrecorded;
 use self::stored::{begin_record, end_record};
 use super::locate::Location;
@@ -43,7 +46,7 @@ use crate::display::split_at_match;
 use crate::failure::{HandlerError, HandlerResult};
 use crate::form::Form;
 use crate::frontend::WebUi;
-use crate::listing::{all_folders, relative_name};
+use crate::listing::all_folders;
 use crate::response::{render_mode, render_view};
 use crate::session::User;
 use crate::view::{
@@ -108,7 +111,7 @@ fn blank(frame: Frame, query: &Form, posted: &Form) -> Result<Compare, AppError>
         sides: sides.iter().map(Field::new).collect(),
         problem: None,
         found_keys: None,
-        editor: Editor::default(),
+        editor: Editor { is_export_open: query.button("export").is_some(), ..Editor::default() },
         panel: None,
         folders: Vec::new(),
         comparison: None,
@@ -139,7 +142,6 @@ fn comparison(
     inheritance: &Inheritance,
     page: &Compare,
 ) -> Comparison {
-    inheritance.apply(&mut rows);
     let is_first = |row: &ComparisonRow| match page.project.as_str() {
         "" => row.cells.iter().any(Cell::is_missing),
         _ => row.is_unsaved(),
@@ -165,67 +167,74 @@ impl WebUi {
         compare: &mut Compare,
         changed: &[Place],
         call: &mut Call,
-    ) -> Result<Option<(Recorded, Inheritance)>, HandlerError> {
-        let mut selected = (None, false);
+    ) -> Result<Inheritance, HandlerError> {
+        let mut prefers_maps = false;
         let request_link = self.offer_request(user, compare);
         if !compare.project.is_empty() {
             match self.select_environments(user, compare).await {
-                Ok(found) => selected = found,
+                Ok(found) => prefers_maps = found,
                 Err(error) => {
                     compare.problem = Some(HandlerError::from(error).into_problem()?.message);
                     compare.project.clear();
                 }
             }
         }
-        let (project, prefers_maps) = selected;
         if compare.project.is_empty() {
             self.offer_choices(user, compare, call).await?;
         }
         compare.links.extend(request_link);
-        let mut sides = Vec::new();
-        let mut names = BTreeSet::new();
-        for field in compare.sides.iter_mut().filter(|field| !field.value.is_empty()) {
-            match self.load_side(user, &field.value, prefers_maps, &mut names).await {
-                Ok(side) => sides.push(side),
-                Err(error) => field.error = Some(HandlerError::from(error).into_problem()?.message),
-            }
-        }
-        if sides.len() < compare.sides.len() {
-            return Ok(None);
-        }
-        let inheritance = match &project {
-            Some(project) => Inheritance::load(self, project, &sides, call).await?,
-            None => Inheritance::default(),
+        let Some(mut sides) = self.load_sides(user, compare, prefers_maps, changed, call).await? else {
+            return Ok(Inheritance::default());
         };
-        let editor = &mut compare.editor;
-        editor.warnings.clone_from(&inheritance.warnings);
-        self.offer_paste(&sides, &names, editor, call)?;
-        if editor.target.is_none() {
-            // Adding to a layer changes other environments, which should be a choice.
-            editor.target = editor.targets.iter().find(|target| !inheritance.is_layer(target.side)).cloned();
+        let project = self.locate(user, compare.project.trim_end_matches('/'))?.name;
+        let inheritance = Inheritance::load(self, &project, &sides.all, call).await?;
+        self.offer_paste(&sides, &inheritance, &mut compare.editor, call)?;
+        if !compare.project.is_empty() && call.is_read_address_allowed() {
+            compare.editor.exports = self.exports(&sides, &project)?;
         }
         let mut unstored = changed.to_vec();
-        if names.contains("") {
+        if sides.names.contains("") {
             unstored.extend(inheritance.further_rows());
-            if let [only] = sides.as_slice() {
+            if let [only] = sides.all.as_slice() {
                 compare.links.splice(0..0, environments::settings_link(only)?);
             }
         }
-        names.extend(changed.iter().map(|place| place.name.clone()));
+        sides.names.extend(changed.iter().map(|place| place.name.clone()));
         let layers = (!compare.project.is_empty()).then_some(&inheritance);
-        match self.compare_names(user, &sides, &names, layers, &unstored, call).await {
-            Ok(mut rows) => {
-                if !names.contains("") {
-                    self.add_inherited_rows(&sides, &inheritance, &mut rows, call)?;
-                }
-                if !compare.project.is_empty() {
-                    compare.editor.maps = history::maps(&sides, &names, &rows);
-                }
-                compare.comparison = Some(comparison(rows, &sides, &inheritance, compare));
-            }
+        match self.compare_names(user, &sides, layers, &unstored, call).await {
+            Ok(rows) => self.fill_table(rows, &sides, &inheritance, compare, call)?,
             Err(failure) => compare.problem = Some(failure.into_form_message()?),
         }
-        Ok(project.map(|project| (project, inheritance)))
+        Ok(inheritance)
+    }
+
+    fn fill_table(
+        &self,
+        mut rows: Vec<ComparisonRow>,
+        Sides { all: sides, names, .. }: &Sides,
+        inheritance: &Inheritance,
+        page: &mut Compare,
+        call: &Call,
+    ) -> Result<(), AppError> {
+        if !names.contains("") {
+            self.add_inherited_rows(sides, inheritance, &mut rows, call)?;
+        }
+        for row in &mut rows {
+            rows::resolve(row, inheritance);
+        }
+        for side in 0..sides.len() {
+            // A column without a readable cell needs no further explanation.
+            let is_closed =
+                |row: &ComparisonRow| matches!(row.cells.get(side), Some(Cell::NoAccess | Cell::Lost));
+            if rows.is_empty() || !rows.iter().all(is_closed) {
+                page.editor.warnings.extend(inheritance.warnings(side));
+            }
+        }
+        if !page.project.is_empty() {
+            page.editor.maps = history::maps(sides, names, &rows);
+        }
+        page.comparison = Some(comparison(rows, sides, inheritance, page));
+        Ok(())
     }
 
     /// In folders, an inherited variable gets the row of the secret that would override it.
@@ -236,7 +245,7 @@ impl WebUi {
         rows: &mut Vec<ComparisonRow>,
         call: &Call,
     ) -> Result<(), AppError> {
-        for name in inheritance.further_variables(rows) {
+        for name in inheritance.further_variables(rows.iter().map(|row| row.place(&0))) {
             let mut row = self.pending_row(sides, name, false, call)?.row;
             let is_free = row.linked_side.is_none() && sides.iter().all(|side| side.secret(name).is_ok());
             // A secret's variable is in upper case, so only a key can override the others.
@@ -280,12 +289,13 @@ impl WebUi {
     /// Offers the first maps of each side that the user may edit, and its folder if they may create secrets there.
     fn offer_paste(
         &self,
-        sides: &[Location],
-        names: &BTreeSet<String>,
+        sides: &Sides,
+        inheritance: &Inheritance,
         editor: &mut Editor,
         call: &Call,
     ) -> Result<(), AppError> {
-        for (at, side) in sides.iter().enumerate().filter(|_| call.is_read_address_allowed()) {
+        let names = &sides.names;
+        for (at, side) in sides.open().filter(|_| call.is_read_address_allowed()) {
             let may =
                 |operation, name: &str| side.secret(name).is_ok_and(|name| side.user.may(operation, &name));
             for name in names.iter().filter(|name| may(Operation::Read, name)).take(BATCH_NAMES_MAX) {
@@ -304,35 +314,11 @@ impl WebUi {
                 editor.targets.push(Place::new(at, Compare::FOLDER_TARGET, ""));
             }
         }
+        if editor.target.is_none() {
+            // Adding to a layer changes other environments, which should be a choice.
+            editor.target = editor.targets.iter().find(|target| !inheritance.is_layer(target.side)).cloned();
+        }
         Ok(())
-    }
-
-    /// Adds the relative names in a folder to `names`, or an empty name for a secret. The folder takes precedence,
-    /// except over a map with `prefers_maps`.
-    async fn load_side(
-        &self,
-        user: &User,
-        text: &str,
-        prefers_maps: bool,
-        names: &mut BTreeSet<String>,
-    ) -> Result<Location, AppError> {
-        let side = self.locate(user, text)?;
-        if prefers_maps
-            && matches!(self.describe(&side, ""), Ok(Some(secret)) if secret.format == SecretFormat::Map)
-        {
-            names.insert(String::new());
-            return Ok(side);
-        }
-        let listed = self.list_visible(&side.user, &side.name).await?;
-        let below: Vec<_> =
-            listed.iter().filter_map(|secret| relative_name(secret.name.as_str(), &side.name)).collect();
-        if below.is_empty() {
-            self.describe(&side, "")?
-                .ok_or_else(|| AppError::Invalid("folder or secret not found".to_owned()))?;
-            names.insert(String::new());
-        }
-        names.extend(below.into_iter().map(str::to_owned));
-        Ok(side)
     }
 
     /// Looks up a secret by name, which needs no `list` permission.
@@ -349,12 +335,12 @@ impl WebUi {
     async fn compare_names(
         &self,
         user: &User,
-        sides: &[Location],
-        names: &BTreeSet<String>,
+        all: &Sides,
         inheritance: Option<&Inheritance>,
         changed: &[Place],
         call: &mut Call,
     ) -> Result<Vec<ComparisonRow>, HandlerError> {
+        let Sides { all: sides, names, .. } = all;
         if names.len() > 1 && names.contains("") {
             return Err(AppError::Invalid("cannot compare a folder with a secret".to_owned()).into());
         }
@@ -365,9 +351,12 @@ impl WebUi {
         }
         let pending = names.iter().map(|name| self.pending_row(sides, name, inheritance.is_some(), call));
         let mut pending: Vec<PendingRow<'_>> = pending.collect::<Result<_, _>>()?;
+        for PendingRow { row, .. } in &mut pending {
+            all.mark_lost(row);
+        }
         if let Some(inheritance) = inheritance {
             for map in pending.iter_mut().filter(|row| row.lists_keys && !row.to_open.is_empty()) {
-                inheritance.mark_inherited_map(&mut map.row);
+                rows::mark_inherited_map(&mut map.row, inheritance);
             }
         }
         if pending.iter().map(|row| row.to_open.len()).sum::<usize>() > DECRYPTED_SECRETS_MAX {
@@ -382,6 +371,7 @@ impl WebUi {
             rows.extend(self.open_and_compare(user, batch, changed, call).await?);
             end_record(call).await?;
         }
+        all.add_lost_rows(&mut rows, changed);
         Ok(rows)
     }
 

@@ -13,6 +13,7 @@ mod settings;
 
 use axum::http::StatusCode;
 use hyperion_vault_app::secrets::DescribedSecret;
+use hyperion_vault_app::state::replica::request;
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::mount::KvVersion;
 use hyperion_vault_core::name::SecretName;
@@ -27,7 +28,7 @@ use super::secret_name;
 use crate::failure::{HandlerError, HandlerResult, sentence};
 use crate::frontend::WebUi;
 use crate::mount;
-use crate::notice::NoticeKind;
+use crate::notice::{Notice, NoticeKind};
 use crate::payload::values;
 use crate::response::{self, render_mode, render_view};
 use crate::session::User;
@@ -65,6 +66,7 @@ pub(crate) async fn create(ui: &WebUi, call: &mut Call) -> HandlerResult {
         call.audit.set_action(AuditAction::SecretList, 200);
         return show(&edit, call);
     }
+    request::use_stored_form();
     let created = match buttons::prepare_save(&mut edit) {
         Ok(()) => save::create(ui, &user, &mut edit, call).await,
         Err(problem) => Err(SaveError::Rejected(problem)),
@@ -81,17 +83,17 @@ pub(crate) async fn edit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let described = editable(ui, &user, &name)?;
     let may = permissions(&user, &name, call);
     let may_open = may_open(&user, &described, call);
+    let project_address = project_address(ui, &user, &described)?;
     // The project editor works on stored values, so it cannot serve someone who may only write.
-    if may.values
-        && may_open
-        && described.secret.format == SecretFormat::Map
-        && let Some(address) = ui.variables_address(&user, &name)?
-    {
+    if let Some(address) = project_address.as_ref().filter(|_| may.values && may_open) {
         call.audit.set_action(AuditAction::SecretVersions, 303);
-        return response::redirect(&address);
+        return response::redirect(address);
     }
     let keys = if may.values { keys(ui, &user, &described, call).await? } else { Vec::new() };
-    show(&Edit { may, ..draft::from_secret(user.frame(call), &described, keys, may_open) }, call)
+    show(
+        &Edit { may, project_address, ..draft::from_secret(user.frame(call), &described, keys, may_open) },
+        call,
+    )
 }
 
 pub(crate) async fn update(ui: &WebUi, call: &mut Call) -> HandlerResult {
@@ -108,6 +110,7 @@ pub(crate) async fn update(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let edited = draft::existing(&form, &name, Some(&described), may_open(&user, &described, call));
     let mut edit = draft::from_form(user.frame(call), &form, Some(edited));
     edit.may = permissions(&user, &name, call);
+    edit.project_address = project_address(ui, &user, &described)?;
     let format = editor_format(described.secret.format);
     // A save would ignore the fields of the form's format, and so find nothing to change.
     if form.button("format").is_some() && edit.format != format {
@@ -132,21 +135,36 @@ pub(crate) async fn update(ui: &WebUi, call: &mut Call) -> HandlerResult {
             Err(failure) => render_errors(edit, SaveError::Failed(failure), call),
         };
     }
+    request::use_stored_form();
     let updated = match buttons::prepare_save(&mut edit) {
         Ok(()) => save::update(ui, &user, &name, &mut edit, call).await,
         Err(problem) => Err(SaveError::Rejected(problem)),
     };
     match updated {
-        Ok(true) => ui.redirect_to_secret(&user, NoticeKind::Saved, &name, call),
+        Ok(true) => match &edit.project_address {
+            Some(next) => ui.redirect_with_notice(call, &Notice::new(NoticeKind::Saved, name.as_str()), next),
+            None => ui.redirect_to_secret(&user, NoticeKind::Saved, &name, call),
+        },
         Ok(false) => {
             audit_unsaved(is_compared, 303, call);
-            response::redirect(&response::secret_url(call.mount().path(), name.as_str()))
+            let own_page = || response::secret_url(call.mount().path(), name.as_str());
+            response::redirect(&edit.project_address.unwrap_or_else(own_page))
         }
         Err(SaveError::Failed(failure)) if failure.is_not_found() && ui.secrets.state(&name)?.is_none() => {
             deleted::show(ui, &user, &name, &form, call).await
         }
         Err(error) => render_errors(edit, error, call),
     }
+}
+
+/// Returns the project editor's address if the secret is a map of variables.
+fn project_address(
+    ui: &WebUi,
+    user: &User,
+    described: &DescribedSecret,
+) -> Result<Option<String>, HandlerError> {
+    let secret = &described.secret;
+    Ok(if secret.format == SecretFormat::Map { ui.variables_address(user, &secret.name)? } else { None })
 }
 
 /// Loads a value into its field. A key comes from the version on which the editor was opened, because saving merges.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use axum::response::Response;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::limits::BATCH_NAMES_MAX;
@@ -9,46 +10,75 @@ use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::Action;
 use hyperion_vault_crypto::SecretPayload;
 use hyperion_vault_pipeline::Call;
+use zeroize::Zeroizing;
 
-use super::secret::read_secret;
-use crate::failure::HandlerResult;
+use super::secret::{read_secret, read_whole};
+use crate::failure::HandlerError;
 use crate::frontend::WebUi;
 use crate::session::User;
 use crate::{display, payload, response};
 
-/// Includes the layers and references of an environment.
-pub(super) async fn secret(ui: &WebUi, user: &User, name: &SecretName, call: &mut Call) -> HandlerResult {
-    call.audit.set_action(AuditAction::SecretRead, 200);
-    if ui.secrets.needs_resolving(name, false)? {
-        return resolved(ui, user, name, call).await;
+pub(super) struct File {
+    name: String,
+    pub(super) bytes: Zeroizing<Vec<u8>>,
+}
+
+impl File {
+    fn of(name: &SecretName, payload: &SecretPayload) -> Result<File, HandlerError> {
+        let (extension, bytes) = payload::export_file(payload)?;
+        Ok(File { name: format!("{}{extension}", display::folder_and_name(name.as_str()).1), bytes })
     }
-    stored(ui, user, name, call).await
+
+    pub(super) fn download(self) -> Response {
+        response::secret_file(&self.name, self.bytes)
+    }
 }
 
-pub(super) async fn stored(ui: &WebUi, user: &User, name: &SecretName, call: &mut Call) -> HandlerResult {
+/// Includes the layers and references of an environment.
+pub(super) async fn secret(
+    ui: &WebUi,
+    user: &User,
+    name: &SecretName,
+    call: &mut Call,
+) -> Result<File, HandlerError> {
     call.audit.set_action(AuditAction::SecretRead, 200);
-    file(name, &read_secret(ui, user, name, None, call).await?.payload)
+    File::of(name, &read_whole(ui, user, name, call).await?)
 }
 
-async fn resolved(ui: &WebUi, user: &User, name: &SecretName, call: &mut Call) -> HandlerResult {
-    user.is_read_address_allowed(call)?;
-    let environment = ui.secrets.read_resolved(&user.principal, name, None, &mut call.audit).await?;
-    file(name, &SecretPayload::Map(environment.map))
+pub(super) async fn stored(
+    ui: &WebUi,
+    user: &User,
+    name: &SecretName,
+    call: &mut Call,
+) -> Result<File, HandlerError> {
+    call.audit.set_action(AuditAction::SecretRead, 200);
+    File::of(name, &read_secret(ui, user, name, None, call).await?.payload)
 }
 
-fn file(name: &SecretName, payload: &SecretPayload) -> HandlerResult {
-    let (extension, bytes) = payload::export_file(payload)?;
-    Ok(response::secret_file(&format!("{}{extension}", display::folder_and_name(name.as_str()).1), bytes))
+/// Whether one file of `folder` would mix environments, or have only a part of one.
+pub(super) fn splits_environments(ui: &WebUi, folder: &SecretName) -> Result<bool, AppError> {
+    match ui.environment_at(folder)? {
+        Some(it) => Ok(it.has_previews || (it.is_folder && it.needs_resolving && it.name != *folder)),
+        None => ui.has_project(folder),
+    }
 }
 
 /// Exports the secrets below a folder as a `.env` file, as `secret export` does.
-pub(super) async fn folder(ui: &WebUi, user: &User, call: &mut Call) -> HandlerResult {
+pub(super) async fn folder(
+    ui: &WebUi,
+    user: &User,
+    folder: &str,
+    call: &mut Call,
+) -> Result<File, HandlerError> {
     call.audit.set_action(AuditAction::SecretBatchRead, 200);
-    let folder = call.parameter.clone();
-    if let Ok(name) = call.mount().name(&folder)
-        && ui.secrets.needs_resolving(&name, true)?
-    {
-        return resolved(ui, user, &name, call).await;
+    if let Ok(name) = user.principal.mount.name(folder) {
+        if splits_environments(ui, &name)? {
+            let reason = "a file holds exactly one environment, and this folder is not one: use Export on the project’s page";
+            return Err(AppError::Invalid(reason.to_owned()).into());
+        }
+        if ui.environment_at(&name)?.is_some_and(|it| it.is_folder && it.needs_resolving) {
+            return File::of(&name, &read_whole(ui, user, &name, call).await?);
+        }
     }
     let secrets = ui.list_visible(user, &format!("{folder}/")).await?;
     let names = Vec::from_iter(secrets.into_iter().map(|secret| secret.name));
@@ -61,13 +91,13 @@ pub(super) async fn folder(ui: &WebUi, user: &User, call: &mut Call) -> HandlerR
     user.is_read_address_allowed(call)?;
     let permits = names.iter().map(|name| user.principal.authorize(Action::Read, name));
     let permits = permits.collect::<Result<_, _>>()?;
-    check_complete(ui, user, &folder, &names).await?;
+    check_complete(ui, user, folder, &names).await?;
     call.audit.set_secrets(&names);
     // A secret whose current version is deleted has no value.
     let opened = ui.secrets.read_batch(permits).await?;
     call.audit.versions_of(opened.iter().map(|opened| Some(opened.as_ref()?.seen())));
-    let file = payload::folder_as_env(opened.iter().flatten())?;
-    Ok(response::secret_file(&format!("{}.env", display::folder_and_name(&folder).1), file))
+    let bytes = payload::folder_as_env(opened.iter().flatten())?;
+    Ok(File { name: format!("{}.env", display::folder_and_name(folder).1), bytes })
 }
 
 /// Fails if the folder has, or may have, more secrets than the `visible` ones.

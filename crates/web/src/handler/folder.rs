@@ -67,6 +67,13 @@ pub(crate) async fn relocate(ui: &WebUi, call: &mut Call) -> HandlerResult {
             return render_view(StatusCode::BAD_REQUEST, &page, render_mode(&call.headers));
         }
     };
+    if let Some(reason) = &folder.layer_warning
+        && !folder.stays_in_environment(ui, &destinations)?
+    {
+        let problem =
+            Problem { status: StatusCode::CONFLICT, message: format!("Nothing was moved. {reason}") };
+        return show_problem(page, problem, call);
+    }
     for (done, (secret, destination)) in folder.secrets.iter().zip(&destinations).enumerate() {
         call.audit.set_name(secret.name.as_str());
         if let Err(failure) =
@@ -87,10 +94,8 @@ pub(crate) async fn delete(ui: &WebUi, call: &mut Call) -> HandlerResult {
     if let Some(problem) = rejection(&page, form.text("seen")) {
         return show_problem(page, problem, call);
     }
-    // The form has named the rotations that lose their login.
-    if !folder.dependents.is_empty() {
-        request::insist();
-    }
+    // The form has named the rotations and environments that the deletion of all these secrets breaks.
+    request::insist();
     folder.sort_for_deletion();
     call.audit.detail("recoverable");
     for (done, secret) in folder.secrets.iter().enumerate() {
@@ -152,8 +157,17 @@ impl Folder {
             return Err(AppError::NotFound("no such folder").into());
         }
         let names = Vec::from_iter(secrets.iter().take(FOLDER_SECRETS_MAX).map(|secret| &secret.name));
-        let layer_warning = super::layer_warning::text(ui, user, &format!("{path}/"), &names, call).await?;
+        let layer_warning = super::layer_warning::text(ui, user, &names, call).await;
         Ok(Folder { path, secrets, dependents, layer_warning })
+    }
+
+    /// Whether the move is one within a folder environment, whose variables do not depend on its subfolders.
+    fn stays_in_environment(&self, ui: &WebUi, destinations: &[SecretName]) -> Result<bool, AppError> {
+        let Some((from, to)) = self.secrets.first().zip(destinations.first()) else { return Ok(false) };
+        let both = ui.environment_at(&from.name)?.zip(ui.environment_at(to)?);
+        Ok(both.is_some_and(|(from, to)| {
+            from.name == to.name && relative_name(&self.path, from.name.as_str()).is_some()
+        }))
     }
 
     /// Puts each login after the secrets that need it.
@@ -167,8 +181,10 @@ impl Folder {
     }
 
     fn page(&self, ui: &WebUi, user: &User, to: Option<Field>, call: &Call) -> FolderChange {
-        let problem = self.obstacle(ui, user, to.is_some(), call);
+        let is_move = to.is_some();
+        let problem = self.obstacle(ui, user, is_move, call);
         let tags = self.secrets.iter().map(|secret| VersionTag::of(&secret.id, secret.current).to_string());
+        let tags = tags.chain(self.layer_warning.clone());
         let names = self.secrets.iter().take(LIST_SECRETS_MAX);
         FolderChange {
             frame: user.frame(call),
@@ -180,7 +196,7 @@ impl Folder {
             names: names.map(|secret| self.relative_name(secret).to_owned()).collect(),
             total: self.secrets.len() as u64,
             dependents: self.dependents.clone(),
-            layer_warning: self.layer_warning.clone(),
+            layer_warning: self.layer_warning.clone().filter(|_| !is_move),
         }
     }
 

@@ -86,17 +86,12 @@ async fn show(
     (status, to): (StatusCode, Field),
     call: &mut Call,
 ) -> HandlerResult {
-    let layer_warning = match relocation {
-        Relocation::Move => super::layer_warning::text(ui, user, name.as_str(), &[name], call).await?,
-        Relocation::Copy => None,
-    };
     let relocate = Relocate {
         frame: user.frame(call),
         name: name.to_string(),
         relocation,
         to,
         folders: all_folders(&ui.list_visible(user, "").await?, SUGGESTED_FOLDERS_MAX),
-        layer_warning,
     };
     render_view(status, &relocate, render_mode(&call.headers))
 }

@@ -14,10 +14,13 @@ use hyperion_vault_core::policy::{Action, Operation, Role};
 use hyperion_vault_core::secret::{Secret, SecretFormat, SecretId, VersionNumber};
 use hyperion_vault_core::target::TargetRoles;
 use hyperion_vault_core::vendor_expiry;
+use hyperion_vault_crypto::SecretPayload;
 use hyperion_vault_pipeline::Call;
 use hyperion_vault_pipeline::query::parse_number;
 
-use super::{export, secret_name};
+use super::compare::unrecorded;
+use super::export::{self, File};
+use super::secret_name;
 use crate::display;
 use crate::failure::{HandlerError, HandlerResult, Problem};
 use crate::frontend::WebUi;
@@ -28,8 +31,8 @@ use crate::payload::{self, Open, content, masked, value_format};
 use crate::response::{self, render_mode, render_view, secret_url};
 use crate::session::User;
 use crate::view::{
-    self, Content, Deletion, Difference, Lazy, Reader, Relocation, Reveal, SecretPermissions, ValueFragment,
-    Version, VersionOrigin,
+    self, Content, Deletion, Difference, Lazy, Link, Reader, Relocation, Reveal, SecretPermissions,
+    ValueFragment, Version, VersionOrigin,
 };
 
 /// Maximum number of policies evaluated for a secret's list of readers.
@@ -68,12 +71,16 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let may_read = call.is_read_address_allowed() && user.may(Action::Read, &name);
     let mut seen = DisplayedValues { content: masked(secret.format), difference: None };
     let mut changed_keys = BTreeMap::new();
+    let mut problem = None;
     // Listing keys or comparing versions requires decryption, although no value is displayed.
     if may_read && is_readable && (secret.format == SecretFormat::Map || compare.is_some()) {
         call.audit.detail("compared or listed on the server; no values revealed");
         match read_secret(ui, &user, &name, None, call).await {
             Ok(current) => {
                 seen.content = content(&current.payload, Open::None);
+                if ui.needs_resolving(&name)? {
+                    (seen.content, problem) = resolved_keys(ui, &user, &name, call).await?;
+                }
                 seen.difference = difference(ui, &user, &current, compare, false, call).await?;
                 if user.may(Operation::ReadMetadata, &name) {
                     let permit = user.principal.authorize(Action::Read, &name)?;
@@ -86,11 +93,27 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
         }
     }
     let mut secret = ui.secret_view(&user, &secret, seen, call)?;
+    secret.problem = problem;
     let may_destroy = |number: &u64| secret.versions.iter().any(|it| it.number == *number && it.may_destroy);
     secret.destroying = destroy.filter(may_destroy);
     changed_keys.retain(|number, keys| *number > VersionNumber::FIRST.get() || !keys.added.is_empty());
     secret.changed_keys = changed_keys.iter().map(|(number, keys)| (*number, describe_keys(keys))).collect();
     render_view(StatusCode::OK, &secret, render_mode(&call.headers))
+}
+
+/// Lists the variables of an environment, or none and the reason. The request's own audit record covers that.
+async fn resolved_keys(
+    ui: &WebUi,
+    user: &User,
+    name: &SecretName,
+    call: &mut Call,
+) -> Result<(Content, Option<String>), HandlerError> {
+    match Box::pin(ui.secrets.read_resolved(&user.principal, name, None, &mut unrecorded(call))).await {
+        Ok(environment) => Ok((content(&SecretPayload::Map(environment.map), Open::None), None)),
+        Err(error) => {
+            Ok((Content::Multiple(Vec::new()), Some(HandlerError::from(error).into_problem()?.message)))
+        }
+    }
 }
 
 fn describe_keys(keys: &ChangedKeys) -> String {
@@ -157,9 +180,9 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
         return reveal_both(ui, &user, &name, parse_version(version)?, call).await;
     }
     let changed = if form.text("do") == "download" {
-        export::secret(ui, &user, &name, call).await
+        export::secret(ui, &user, &name, call).await.map(File::download)
     } else if form.text("do") == "download_stored" {
-        export::stored(ui, &user, &name, call).await
+        export::stored(ui, &user, &name, call).await.map(File::download)
     } else if form.text("do") == "delete" {
         changes::delete(ui, &user, &name, &form, call).await
     } else if let Some(version) = form.button("rollback") {
@@ -196,6 +219,22 @@ pub(super) async fn read_secret(
     Ok(opened)
 }
 
+/// Reads what a program gets from `name`, which for an environment includes its layers and references.
+pub(super) async fn read_whole(
+    ui: &WebUi,
+    user: &User,
+    name: &SecretName,
+    call: &mut Call,
+) -> Result<SecretPayload, HandlerError> {
+    if !ui.needs_resolving(name)? {
+        return Ok(read_secret(ui, user, name, None, call).await?.payload);
+    }
+    user.is_read_address_allowed(call)?;
+    let environment =
+        Box::pin(ui.secrets.read_resolved(&user.principal, name, None, &mut call.audit)).await?;
+    Ok(SecretPayload::Map(environment.map))
+}
+
 async fn copy(ui: &WebUi, user: &User, name: &SecretName, key: &str, call: &mut Call) -> HandlerResult {
     if !response::wants_text(&call.headers) {
         // Without JavaScript, reveal the value so that it can be copied manually.
@@ -203,8 +242,8 @@ async fn copy(ui: &WebUi, user: &User, name: &SecretName, key: &str, call: &mut 
         return reveal(ui, user, name, open, call).await;
     }
     call.audit.set_action(AuditAction::SecretRead, 200);
-    let opened = read_secret(ui, user, name, None, call).await?;
-    Ok(response::copied_value(payload::select_value(&opened.payload, key)?))
+    let whole = read_whole(ui, user, name, call).await?;
+    Ok(response::copied_value(payload::select_value(&whole, key)?))
 }
 
 async fn reveal(
@@ -215,8 +254,8 @@ async fn reveal(
     call: &mut Call,
 ) -> HandlerResult {
     call.audit.set_action(AuditAction::SecretRead, 200);
-    let opened = read_secret(ui, user, name, None, call).await?;
-    show_values(ui, user, &opened, open, call)
+    let whole = read_whole(ui, user, name, call).await?;
+    show_values(ui, user, name, content(&whole, open), open, call)
 }
 
 async fn hide(ui: &WebUi, user: &User, name: &SecretName, key: &str, call: &mut Call) -> HandlerResult {
@@ -236,11 +275,11 @@ async fn hide(ui: &WebUi, user: &User, name: &SecretName, key: &str, call: &mut 
 fn show_values(
     ui: &WebUi,
     user: &User,
-    opened: &OpenedSecret,
+    name: &SecretName,
+    mut content: Content,
     open: Open<'_>,
     call: &mut Call,
 ) -> HandlerResult {
-    let mut content = content(&opened.payload, open);
     if render_mode(&call.headers) == RenderMode::Fragment {
         if let (Content::Multiple(values), Open::Key(key)) = (&mut content, open) {
             values.retain(|value| value.key == key);
@@ -252,7 +291,8 @@ fn show_values(
         );
     }
     let seen = DisplayedValues { content, difference: None };
-    let secret = ui.secret_view(user, &opened.secret, seen, call)?;
+    let found = ui.secrets.find(&user.principal, Operation::Read, name)?;
+    let secret = ui.secret_view(user, &found.secret, seen, call)?;
     render_view(StatusCode::OK, &secret, RenderMode::Page)
 }
 
@@ -266,8 +306,12 @@ async fn reveal_both(
     call.audit.set_action(AuditAction::SecretRead, 200);
     let current = read_secret(ui, user, name, None, call).await?;
     let difference = difference(ui, user, &current, Some(version), true, call).await?;
-    let seen = DisplayedValues { content: content(&current.payload, Open::None), difference };
-    let secret = ui.secret_view(user, &current.secret, seen, call)?;
+    let mut seen = DisplayedValues { content: content(&current.payload, Open::None), difference };
+    let mut problem = None;
+    if ui.needs_resolving(name)? {
+        (seen.content, problem) = resolved_keys(ui, user, name, call).await?;
+    }
+    let secret = view::Secret { problem, ..ui.secret_view(user, &current.secret, seen, call)? };
     render_view(StatusCode::OK, &secret, render_mode(&call.headers))
 }
 
@@ -322,6 +366,7 @@ impl WebUi {
         let is_current_deleted = secret.hidden.is_none()
             && versions.last().is_some_and(|listed| listed.state == VersionState::Deleted);
         let metadata = self.secrets.describe(secret.clone())?.settings.custom_metadata;
+        let environment = self.environment_at(&name)?.filter(|environment| environment.needs_resolving);
         Ok(view::Secret {
             links: Vec::from_iter(user.request_link(secret.name.visible().as_str())),
             frame: user.frame(call),
@@ -334,7 +379,11 @@ impl WebUi {
             destroying: None,
             dependents: Vec::new(),
             layer_warning: None,
-            needs_resolving: self.secrets.needs_resolving(&name, false)?,
+            needs_resolving: environment.as_ref().is_some_and(|environment| environment.name == name),
+            environment: match &environment {
+                Some(it) => Some(Link::optional(it.name.as_str(), self.variables_address(user, &name)?)),
+                None => None,
+            },
             description: secret.description.as_ref().map(|text| text.as_str().to_owned()).unwrap_or_default(),
             value_format: value_format(secret.format),
             content: seen.content,

@@ -18,7 +18,7 @@ use hyperion_vault_pipeline::Call;
 use hyperion_vault_pipeline::query::parse_number;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::secret::{parse_id, read_secret};
+use super::secret::{parse_id, read_whole};
 use super::{export, folder};
 use crate::display;
 use crate::failure::{HandlerError, HandlerResult, Problem};
@@ -32,8 +32,8 @@ use crate::payload::{self, Open};
 use crate::response::{self, render_mode, render_view};
 use crate::session::User;
 use crate::view::{
-    Copied, DeletedSecret, Lazy, ListScope, RecentlyUsed, Restoration, SecretFilter, SecretRow, Secrets,
-    SecretsCounts,
+    Copied, DeletedSecret, Lazy, Link, ListScope, RecentlyUsed, Restoration, SecretFilter, SecretRow,
+    Secrets, SecretsCounts,
 };
 
 /// Maximum number of audit records searched for the "Recently used" list.
@@ -115,8 +115,9 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
         return undelete(ui, &user, id, call).await;
     }
     if form.text("do") == "download" {
-        let Problem { status, message } = match export::folder(ui, &user, call).await {
-            Ok(file) => return Ok(file),
+        let Problem { status, message } = match export::folder(ui, &user, &call.parameter.clone(), call).await
+        {
+            Ok(file) => return Ok(file.download()),
             Err(failure) => failure.into_problem()?,
         };
         let secrets = ui.build_listing(&user, parse_query(call)?, None, call).await?;
@@ -131,11 +132,11 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     };
     call.audit.set_name(name);
     let name = call.mount().name(name).map_err(|_| AppError::NotFound("no such secret"))?;
-    let opened = read_secret(ui, &user, &name, None, call).await?;
+    let whole = read_whole(ui, &user, &name, call).await?;
     if call.headers.get(ACCEPT).is_some_and(|accept| accept == "text/plain") {
-        return Ok(response::copied_value(payload::select_value(&opened.payload, "")?));
+        return Ok(response::copied_value(payload::select_value(&whole, "")?));
     }
-    let content = payload::content(&opened.payload, Open::All);
+    let content = payload::content(&whole, Open::All);
     let copied = Copied { name: name.to_string(), content };
     let params = parse_query(call)?;
     let secrets = ui.build_listing(&user, params, Some(copied), call).await?;
@@ -274,12 +275,23 @@ impl WebUi {
                 && folder::is_within_limit(in_scope.len())
                 && in_scope.iter().all(|secret| folder::may_change(self, user, secret, is_move, call))
         };
-        let may_download = in_scope.iter().any(|secret| can_read(user, secret, call));
+        let mut may_download = in_scope.iter().any(|secret| can_read(user, secret, call));
+        let mut links = Vec::from_iter(user.request_link(params.folder()));
+        if may_download
+            && let Ok(folder) = user.principal.mount.name(params.folder())
+            && export::splits_environments(self, &folder)?
+        {
+            may_download = false;
+            if let Some(project) = self.visible_project(user, params.folder())? {
+                let address = super::admin::project::editor_address(&project.mount, &project.name);
+                links.push(Link::new("Export", format!("{address}&export=open")));
+            }
+        }
         let is_short = all.len() <= LIST_SECRETS_MAX;
         let is_start = params.scope == ListScope::Everything && has_folders && params.after == 0;
         Ok(Secrets {
             frame: user.frame(call),
-            links: Vec::from_iter(user.request_link(params.folder())),
+            links,
             problem: None,
             tree: if is_short { Vec::new() } else { tree(&all, params.folder()) },
             visible_count: all.len() as u64,

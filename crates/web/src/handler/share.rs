@@ -10,7 +10,7 @@ use hyperion_vault_crypto::{Plaintext as Bytes, SecretPayload};
 use hyperion_vault_pipeline::Call;
 use zeroize::Zeroizing;
 
-use super::secret::read_secret;
+use super::secret::read_whole;
 use crate::failure::{HandlerError, HandlerResult, Problem};
 use crate::form::Form;
 use crate::frontend::WebUi;
@@ -101,16 +101,16 @@ async fn share_secret(
     // Audit the read separately from the creation of the share.
     call.audit.set_name(name.as_str());
     call.audit.set_action(AuditAction::SecretRead, 200);
-    let opened = read_secret(ui, user, &name, None, call).await?;
+    let whole = read_whole(ui, user, &name, call).await?;
     call.audit.record_before_change().await.map_err(AppError::from)?;
     call.audit.set_action(AuditAction::ShareCreate, 200);
-    let parts = match &opened.payload {
+    let parts = match &whole {
         SecretPayload::Opaque(_) => "the value",
         SecretPayload::UserPass { .. } => "the username and password",
         SecretPayload::Map(_) => "all keys and values",
     };
-    let value = Bytes::from(share_payload(&opened.payload)?.as_slice());
-    let has_keys = !matches!(opened.payload, SecretPayload::Opaque(_));
+    let value = Bytes::from(share_payload(&whole)?.as_slice());
+    let has_keys = !matches!(whole, SecretPayload::Opaque(_));
     let path = FullPath::of(call.mount().path(), name.as_str());
     let new = NewShare::parse(value, Some(page.lifetime))?.of_secret(&path, has_keys);
     store(ui, user, new, format!("{parts} of {name}"), call).await

@@ -7,7 +7,9 @@ use hyperion_vault_core::time::Timestamp;
 
 use super::audit::query_string;
 use super::frame::{self, Framed, Section};
-use super::{Draft, Editor, Field, Frame, History, Intent, KeyPanel, Link, Place, parts};
+use super::{
+    DisplayValue, Draft, Editor, Expansion, Field, Frame, History, Intent, KeyPanel, Link, Place, parts,
+};
 use crate::html::{Html, RenderError, RenderMode, View};
 use crate::listing::{LIST_SECRETS_MAX, join, relative_name};
 use crate::response::secret_url;
@@ -17,10 +19,10 @@ use crate::{display, filters};
 ///
 /// With `rollback=VERSION`, and optionally `key`, it is the review that takes the first side back to that version.
 ///
-/// The editor posts its [`Draft`]s to a URL with sides. The buttons `open`, `copy`, `close`, `drop`, `theirs` and `details`
+/// The editor posts its [`Draft`]s to a URL with sides. The buttons `open`, `copy`, `close`, `drop`, `current` and `details`
 /// have a [`Place`] as their value, `stage`, `restore`, `generate` and `overwrite` a draft, and `previous` has `VERSION,PLACE`.
 /// `rename` takes the fields `panel`, `new_name` and `also_in`. Only `save` and `insist` write: the drafts, or the undo that
-/// the field `undoing` names.
+/// the field `undoing` names. A form with the field `export` downloads or copies the environment at that path.
 #[derive(Template)]
 #[template(path = "compare.html")]
 pub struct Compare {
@@ -160,10 +162,14 @@ pub enum Cell {
         /// An index of [`Comparison::layers`].
         layer: usize,
         /// Numbered like [`Cell::Value`].
-        value: usize,
+        value: u8,
     },
     /// Absent but not missing, such as a key that a layer leaves to its environments.
     Unset { may_set: bool },
+    /// Absent from an environment whose layers could not be read.
+    Unknown { may_set: bool },
+    /// The environment was deleted, or the user lost access to it, while the page was open.
+    Lost,
     /// The user may not read the secret, or may not know whether it exists.
     NoAccess,
     /// The secret has no current version.
@@ -180,16 +186,20 @@ impl Cell {
         matches!(self, Cell::Value(_))
     }
 
-    fn number(&self) -> Option<usize> {
+    fn number(&self) -> Option<u8> {
         match self {
-            Cell::Value(number) => Some(usize::from(*number)),
-            Cell::Inherited { value, .. } => Some(*value),
+            Cell::Value(number) | Cell::Inherited { value: number, .. } => Some(*number),
             _ => None,
         }
     }
 
     fn may_set(&self) -> bool {
-        matches!(self, Cell::Missing { may_set: true, .. } | Cell::Unset { may_set: true })
+        matches!(
+            self,
+            Cell::Missing { may_set: true, .. }
+                | Cell::Unset { may_set: true }
+                | Cell::Unknown { may_set: true }
+        )
     }
 
     fn copy_source(&self) -> Option<usize> {
@@ -197,7 +207,11 @@ impl Cell {
     }
 
     fn absence(&self) -> &'static str {
-        if self.is_missing() { "missing" } else { "–" }
+        match self {
+            Cell::Missing { .. } => "missing",
+            Cell::Unknown { .. } => "unknown",
+            _ => "–",
+        }
     }
 
     fn is_unreadable(&self) -> bool {
@@ -205,7 +219,7 @@ impl Cell {
     }
 
     fn letter(&self) -> char {
-        if let Cell::Value(number) = self { char::from(b'A'.saturating_add(*number)) } else { ' ' }
+        self.number().map_or(' ', |number| char::from(b'A'.saturating_add(number)))
     }
 }
 
@@ -243,8 +257,18 @@ impl ComparisonRow {
 
     /// Letters are only useful where there are values to tell apart.
     fn has_letters(&self) -> bool {
-        self.cells.iter().filter(|cell| !matches!(cell, Cell::Inherited { .. } | Cell::Unset { .. })).count()
-            > 1
+        let own =
+            self.cells.iter().filter(|cell| !matches!(cell, Cell::Inherited { .. } | Cell::Unset { .. }));
+        own.count() > 1 || self.has_different_values()
+    }
+
+    fn has_different_values(&self) -> bool {
+        self.cells.iter().any(|cell| cell.number() > Some(0))
+    }
+
+    /// Whether Reveal all includes the cell. It leaves out an inherited value that it shows in another column.
+    pub(crate) fn is_worth_revealing(&self, cell: &Cell) -> bool {
+        cell.number().is_some_and(|number| cell.has_value() || !self.cells.contains(&Cell::Value(number)))
     }
 
     pub(crate) fn label(&self) -> String {
@@ -259,6 +283,9 @@ impl ComparisonRow {
         self.empty.contains(side)
     }
 }
+
+/// In a crowded table, up to this many revealed values get a line each.
+const OPEN_LINES_MAX: usize = 4;
 
 struct Tab {
     code: Cow<'static, str>,
@@ -380,6 +407,12 @@ impl Compare {
         self.sides.len() > 2
     }
 
+    /// Whether so many values are revealed that each stays in its column, and shows its buttons only while it has the focus.
+    fn is_dense(&self) -> bool {
+        self.is_crowded()
+            && self.editor.drafts.values().filter(|it| !it.is_change()).nth(OPEN_LINES_MAX).is_some()
+    }
+
     fn offers_panel(&self, row: &ComparisonRow) -> bool {
         !self.project.is_empty() && !row.key.is_empty()
     }
@@ -415,9 +448,7 @@ impl Compare {
         self.rows().iter().any(|row| {
             let mut cells = row.cells.iter().enumerate();
             cells.any(|(side, cell)| {
-                // A value that is inherited from another side is revealed there.
-                (matches!(cell, Cell::Value(_)) || cell.number() >= Some(row.cells.len()))
-                    && self.editor.draft(&row.place(&side)).is_none()
+                row.is_worth_revealing(cell) && self.editor.draft(&row.place(&side)).is_none()
             })
         })
     }
@@ -455,10 +486,13 @@ impl Compare {
         !self.project.is_empty() && self.comparison.is_some()
     }
 
-    /// The first environment of a project's page that could not be loaded.
-    fn unopened_environment(&self) -> Option<&str> {
-        let failed = self.sides.iter().find(|side| side.error.is_some() && !self.project.is_empty());
-        failed.map(|side| side.value.as_str())
+    /// Why the page of a project has no table.
+    fn side_errors(&self) -> Vec<&String> {
+        self.sides
+            .iter()
+            .filter_map(|side| side.error.as_ref())
+            .filter(|_| !self.project.is_empty())
+            .collect()
     }
 
     fn shows_editor(&self) -> bool {

@@ -13,6 +13,11 @@ const ESCAPED: AsciiSet = NON_ALPHANUMERIC.remove(b'_').remove(b'-').remove(b'/'
 #[derive(Default)]
 pub struct Editor {
     pub drafts: BTreeMap<Place, Draft>,
+    /// What the revealed values that have references resolve to.
+    pub expansions: BTreeMap<Place, Expansion>,
+    /// The environments that the user can download.
+    pub exports: Vec<Export>,
+    pub is_export_open: bool,
     /// The cell that was just opened.
     pub focus: Option<Place>,
     /// The maps and folders into which the user may paste.
@@ -26,7 +31,7 @@ pub struct Editor {
     pub notes: Vec<String>,
     /// About layers that cannot be read, or about what the reviewed changes do to other keys.
     pub warnings: Vec<String>,
-    /// The ID and name of each environment, by which a later request notices a rename.
+    /// The ID and name of each environment, by which a later request notices a rename or deletion.
     pub environments: Vec<String>,
     /// The paths of environments that are not shown, but can have drafts. Their indexes follow those of the sides.
     pub further: Vec<String>,
@@ -37,6 +42,17 @@ pub struct Editor {
     pub history: Option<History>,
     /// Replaces the table.
     pub review: Option<Review>,
+}
+
+pub enum Expansion {
+    Value(Plaintext),
+    Failed(String),
+}
+
+#[derive(PartialEq, Eq)]
+pub struct Export {
+    pub label: String,
+    pub path: String,
 }
 
 /// One cell of a comparison. It is written as `SIDE:NAME:KEY`.
@@ -96,6 +112,10 @@ impl Editor {
 
     pub(super) fn draft(&self, place: &Place) -> Option<&Draft> {
         self.drafts.get(place)
+    }
+
+    pub(super) fn expansion(&self, place: &Place) -> Option<&Expansion> {
+        self.expansions.get(place)
     }
 }
 
@@ -162,6 +182,11 @@ impl Draft {
 
     pub(crate) fn has_text(&self) -> bool {
         self.is_typed() || self.intent == Intent::Rename
+    }
+
+    /// Whether the user started from the value that the cell had.
+    pub(crate) fn was_revealed(&self) -> bool {
+        self.original.is_some()
     }
 
     pub(crate) fn is_change(&self) -> bool {

@@ -34,6 +34,8 @@ pub struct Edit {
     /// `None` for a new secret.
     pub edited: Option<ExistingSecret>,
     pub may: EditPermissions,
+    /// The page of the environment that the map belongs to, to which the form returns.
+    pub project_address: Option<String>,
     /// Form-level error message.
     pub problem: Option<String>,
     /// Whether the secret was deleted during the edit, and the user may restore it.
@@ -316,6 +318,10 @@ impl Edit {
 
 impl Framed for Edit {
     const SECTION: Section = Section::Secrets;
+
+    fn section(&self) -> Section {
+        if self.project_address.is_some() { Section::Compare } else { Section::Secrets }
+    }
 
     fn title(&self) -> Cow<'_, str> {
         if self.edited.is_some() { format!("Edit {}", self.base_name()).into() } else { "New secret".into() }

@@ -19,7 +19,9 @@ pub struct PastChange {
     pub at: Timestamp,
     pub by: String,
     pub reason: Option<String>,
-    pub is_undo: bool,
+    /// Describes the change that this one undid.
+    pub undoes: Option<String>,
+    pub is_undone: bool,
     pub events: Vec<KeyEvent>,
     /// Says what else it changed, and what is unknown about it.
     pub notes: Vec<String>,
@@ -27,7 +29,7 @@ pub struct PastChange {
     pub undo: Option<String>,
 }
 
-/// What a change did to one key of one map.
+/// What a change did to one key or layer of one map.
 pub struct KeyEvent {
     pub key: String,
     pub verb: String,

@@ -21,8 +21,6 @@ pub struct Relocate {
     pub to: Field,
     /// Autocomplete suggestions.
     pub folders: Vec<String>,
-    /// Set if the change would take a layer or a referenced secret from an environment.
-    pub layer_warning: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

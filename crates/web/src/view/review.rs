@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Draft, Intent, Place, Plaintext};
+use super::{DisplayValue, Draft, Intent, Place};
 
 #[derive(Default)]
 pub struct Review {
@@ -22,6 +22,10 @@ pub struct Review {
 pub struct Reviewed {
     /// Whether the cell has no stored value.
     pub is_new: bool,
+    /// The value that the draft replaces, as it is stored.
+    pub current: Option<DisplayValue>,
+    /// The layer from which the environment inherits that value.
+    pub layer: Option<String>,
     /// Why it cannot be saved.
     pub error: Option<String>,
     pub conflict: Option<Conflict>,
@@ -34,8 +38,6 @@ pub struct Conflict {
     /// The [`Draft::seen`] that overwrites it.
     pub current: String,
     pub author: String,
-    /// Their value, once it is revealed.
-    pub value: Option<Plaintext>,
 }
 
 pub struct UndoPreview {
@@ -58,6 +60,10 @@ impl Review {
         xxh3_64(self.broken.join("\n").as_bytes()).to_string()
     }
 
+    pub(super) fn has_masks(&self) -> bool {
+        self.drafts.values().any(|reviewed| matches!(reviewed.current, Some(DisplayValue::Masked)))
+    }
+
     pub(super) fn can_proceed(&self) -> bool {
         self.undo.as_ref().is_none_or(|undo| undo.objections.is_empty())
     }
@@ -69,6 +75,7 @@ impl Reviewed {
             Intent::Remove => "remove",
             Intent::Rename => "rename",
             Intent::Restore(_) => "restore",
+            _ if self.layer.is_some() => "override",
             _ if self.is_new => "add",
             _ => "replace",
         }

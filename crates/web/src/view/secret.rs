@@ -21,7 +21,7 @@ use crate::{display, filters};
 /// Forms post to the same URL, with `seen=<tag>` for check-and-set:
 /// - `reveal=<key>` and `hide=<key>` show or mask a value. An htmx request receives [`super::ValueFragment`].
 /// - `copy=<key>` returns the raw value if the request accepts only `text/plain`. An empty key selects the opaque
-///   value, the password, or the whole stored map.
+///   value, the password, or the whole map.
 /// - `reveal_both=<version>` shows the diff with its values.
 /// - `rollback=<version>`, `rotate=<version>`, `destroy=<version>` and `undelete=<id>` modify the secret.
 /// - `key=<key>` limits a rollback to one key of a map.
@@ -46,8 +46,10 @@ pub struct Secret {
     pub dependents: Vec<String>,
     /// Set if the change would take a layer or a referenced secret from an environment.
     pub layer_warning: Option<String>,
-    /// Whether it is an environment with layers or references, so that its download differs from the stored map.
+    /// Whether it is an environment with layers or references, so that its values differ from the stored map.
     pub needs_resolving: bool,
+    /// The environment with layers or references that it is, or is a part of.
+    pub environment: Option<Link>,
     pub description: String,
     /// Keys with the dates on which their vendors expire them. The empty key stands for the whole secret.
     pub expiry_dates: Vec<(String, String)>,

@@ -1,9 +1,9 @@
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_web::view::{
-    Alphabet, Cell, Compare, Comparison, ComparisonFilter, ComparisonRow, Conflict, Draft, Edit,
-    EditPermissions, Editor, Entry, EnvLine, ExistingSecret, Field, Format, FoundKeys, Frame, Generated,
-    Generator, History, ImportEffect, Intent, KeyEvent, KeyPanel, Link, Pair, PastChange, Place, Project,
-    Review, Reviewed, Settings, UndoPreview, UndoRow,
+    Alphabet, Cell, Compare, Comparison, ComparisonFilter, ComparisonRow, Conflict, DisplayValue, Draft,
+    Edit, EditPermissions, Editor, Entry, EnvLine, ExistingSecret, Expansion, Export, Field, Format,
+    FoundKeys, Frame, Generated, Generator, History, ImportEffect, Intent, KeyEvent, KeyPanel, Link, Pair,
+    PastChange, Place, Project, Review, Reviewed, Settings, UndoPreview, UndoRow,
 };
 
 use super::{DAY, Sample, Text, ago, frame, plain, sample, strings, toast};
@@ -70,6 +70,7 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
 
 fn new(text: Text) -> Edit {
     Edit {
+        project_address: None,
         offers_restore: false,
         cautioned: String::new(),
         frame: frame(text),
@@ -173,7 +174,10 @@ fn compare(text: Text, comparison: Option<Comparison>) -> Compare {
         shown: ComparisonFilter::Unequal,
         after: 0,
         found_keys: None,
-        editor: Editor::default(),
+        editor: Editor {
+            exports: vec![Export { label: text("dev"), path: text("/secret/orders-api/dev") }],
+            ..Editor::default()
+        },
         panel: None,
         sides: vec![
             Field::new(text("orders-api/dev")),
@@ -248,6 +252,17 @@ fn editor(text: Text) -> Editor {
     ];
     Editor {
         drafts: drafts.into(),
+        expansions: [
+            (
+                Place::new(2, &text("env"), &text("DATABASE_URL")),
+                Expansion::Value(plain(text, "pg://db.internal")),
+            ),
+            (
+                Place::new(1, &text("env"), &text("REGION")),
+                Expansion::Failed(text("No source defines ZONE.")),
+            ),
+        ]
+        .into(),
         warnings: strings(text, &["DATABASE_URL refers to REGION."]),
         targets: vec![Place::new(0, &text("env"), "")],
         shown: [(Place::new(0, &text("env"), ""), text("3-7f3a"))].into(),
@@ -266,11 +281,13 @@ fn review(text: Text) -> Compare {
     let reviewed = |place: &Place| Reviewed {
         error: (place.side == 2).then(|| text("Enter a value.")),
         is_new: place.side == 1,
-        conflict: (place.side == 0).then(|| Conflict {
-            current: text("4-7f3a"),
-            author: text("ci/deploy"),
-            value: (place.key == text("DATABASE_URL")).then(|| plain(text, "db.example")),
+        conflict: (place.side == 0).then(|| Conflict { current: text("4-7f3a"), author: text("ci/deploy") }),
+        current: Some(if place.side == 0 {
+            DisplayValue::Open(plain(text, "db.example"))
+        } else {
+            DisplayValue::Masked
         }),
+        layer: (place.side == 1).then(|| text("base")),
         cautions: strings(text, &["The value looks masked."]),
     };
     editor.review = Some(Review {
@@ -339,7 +356,8 @@ fn history(text: Text) -> History {
         at: ago(DAY),
         by: text("ada"),
         reason: Some(text("OPS-7: move to the new region")),
-        is_undo: true,
+        undoes: Some(text("the change of today, 09:12 UTC, by bob")),
+        is_undone: true,
         events: vec![event(LONG_KEY, None), event("REGION", Some(plain(text, "eu-west")))],
         notes: strings(text, &["It also changed 1 other environment."]),
         undo: Some(text("00000000000007f3,0::")),

@@ -54,7 +54,6 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
             text("A secret with this name already exists."),
         ),
         folders: strings(text, &["orders-api/dev", "orders-api/staging"]),
-        layer_warning: None,
     };
     vec![
         sample("03-secret", signing_key(text)),
@@ -127,6 +126,7 @@ fn signing_key(text: Text) -> Secret {
         dependents: Vec::new(),
         layer_warning: None,
         needs_resolving: false,
+        environment: None,
         description: text("Signs the callbacks that shops get about their orders."),
         value_format: ValueFormat::One,
         content: Content::One(DisplayValue::Masked),

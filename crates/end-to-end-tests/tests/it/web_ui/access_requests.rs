@@ -290,7 +290,7 @@ async fn running_grant_stays_in_the_menu_and_its_end_is_explained() {
     bob.open(&request).await.press("hand_back", &[("reason", "all done")]).await;
     bob.open("/ui/requests").await.shows("userpass/ada").lacks("all done");
     bob.open("/ui/secrets/").await.lacks("/ui/requests");
-    project.press("open=0::KEY", &[]).await.shows("Your access to it has ended").lacks("Folder or secret");
+    project.press("open=0::KEY", &[]).await.shows("you have no access to it").lacks("Folder or secret");
 }
 
 #[tokio::test]

@@ -39,7 +39,7 @@ async fn pasted_line_conflicts_with_what_the_page_did_not_show() {
     assert_eq!(ada.html.matches("Keep mine").count(), 1);
     assert_eq!(data(&vault, "prod").await["HOST"], "prod-host");
 
-    ada.press("theirs=1::TOKEN", &[]).await.shows("from-bob");
+    ada.press("current=1::TOKEN", &[]).await.shows("from-bob");
     let read = records(&vault).into_iter().rfind(|record| record["action"] == "secret.batch_read").unwrap();
     assert_eq!(json!([read["secrets"][0]["name"], read["secrets"][0]["version"]]), json!(["shop/dev", 2]));
     ada.shows("Keep theirs").press("drop=1::TOKEN", &[]).await.press("save", &[]).await;
@@ -66,7 +66,8 @@ async fn rename_in_two_environments_has_one_undo() {
     assert_eq!([&after[1]["PING"], &after[2]["SERVER"]], ["${SERVER}:${PORT}", "prod-host"]);
 
     history(&mut bob, DEV).await.shows("renamed from HOST").shows("the layer shop/base").lacks("shop/prod");
-    press_like(&mut bob, "undo", "").await.expect(403, "undone as a whole");
+    // Regression test: Undo was offered to someone who could write only one of the change's environments.
+    bob.lacks(UNDO);
 
     history(&mut ada, EDITOR).await.shows("OPS-7 &#60;b&#62;").shows("by userpass/ada");
     assert_eq!(ada.html.matches(UNDO).count(), 1);
@@ -79,10 +80,50 @@ async fn rename_in_two_environments_has_one_undo() {
     ada.press("save", &[]).await.shows("HOST");
     assert_eq!(stored(&vault, "prod").await["version"], 3);
 
-    history(&mut ada, EDITOR).await.shows("too early");
-    assert_eq!(ada.html.matches(UNDO).count(), 2);
+    history(&mut ada, EDITOR).await.shows("too early").shows(">undone<").shows("Undid the change of today, ");
+    ada.shows(" UTC, by userpass/ada (“OPS-7");
+    assert_eq!(ada.html.matches(UNDO).count(), 1);
     press_like(&mut ada, "undo", "").await.press("save", &[]).await;
     assert_eq!(all().await, after);
+    history(&mut ada, EDITOR).await;
+    assert_eq!([UNDO, ">undone<"].map(|text| ada.html.matches(text).count()), [2, 1]);
+}
+
+#[tokio::test]
+async fn removal_of_a_layer_is_listed_and_an_owner_undoes_it() {
+    let Team { vault: _vault, admin, mut ada, mut bob } = start().await;
+    admin.api.json(r#"POST /v1/admin/projects/shop/layers {"environments":["dev"],"remove":["base"]}"#).await;
+    history(&mut bob, DEV).await.shows("removed as a layer from").shows("<code>REGION</code> removed from");
+    bob.lacks(UNDO).lacks("Previous value");
+    press_like(history(&mut ada, DEV).await, "undo", "").await.shows("is a layer again").shows("comes back");
+    assert_eq!(row(ada.press("save", &[]).await, "REGION"), "|from base");
+    history(&mut ada, DEV).await.shows(">undone<").shows("Undid the change of");
+
+    // An undo that takes a layer away is checked like any other change.
+    save(ada.open(DEV).await, &[("env", "ZONE=${REGION}")]).await;
+    history(&mut ada, DEV).await;
+    let second =
+        ada.html.split("name=\"undo\" value=\"").nth(2).unwrap().split_once('"').unwrap().0.to_owned();
+    ada.press(&format!("undo={second}"), &[])
+        .await
+        .shows(BROKEN)
+        .shows("Undo anyway")
+        .lacks("--allow-broken");
+}
+
+#[tokio::test]
+async fn review_has_the_replaced_values_and_the_environments_that_a_layer_reaches() {
+    let Team { vault, mut ada, mut bob, .. } = start().await;
+    bob.open(DEV).await.press("open=0::HOST", &[]).await;
+    bob.press("review", &[("value:0::HOST", "next"), ("env", "REGION=local\nPING=pong")]).await;
+    // Only the value that was edited has been revealed.
+    bob.shows(">dev-host<").shows(">override<").shows("from base").lacks("eu-west").lacks("${HOST}:${PORT}");
+    bob.press("current=", &[]).await.shows(">eu-west<").shows(">${HOST}:${PORT}<");
+    let reads = records(&vault).into_iter().filter(|record| record["action"] == "secret.batch_read");
+    assert_eq!(reads.filter(|record| record["secrets"][0]["name"] == "shop/base").count(), 1);
+
+    ada.open(EDITOR).await.press("review", &[("env", "REGION=us"), ("into", "0::")]).await;
+    ada.shows("reaches").shows("shop/dev, shop/prod");
 }
 
 #[tokio::test]
@@ -157,9 +198,9 @@ async fn other_pages_do_not_break_an_environment() {
 }
 
 #[tokio::test]
-async fn removal_of_a_referenced_secret_or_a_login_layer_warns_first() {
+async fn removal_of_a_referenced_secret_or_a_login_layer_is_refused() {
     const REFERENCED: &str = "Removing it would break wiki/dev";
-    const LOGIN: &str = "db/web is a layer of 1 environment";
+    const LOGIN: &str = "it needs db/web as a layer";
     let vault = Vault::start(&[]);
     for (name, value) in [("base/ZONE", "z"), ("dev/db/HOST", "h"), ("dev/URL", "${HOST}"), ("dev/ZONE", "y")]
     {
@@ -179,13 +220,14 @@ async fn removal_of_a_referenced_secret_or_a_login_layer_warns_first() {
     assert_eq!(read_secret(&vault, "wiki/base/LINK").await, "${HOST}${ZONE}");
 
     for (folder, name, warning) in [("wiki/dev/db", "HOST", REFERENCED), ("db", "web", LOGIN)] {
-        for page in [
-            format!("move/{folder}/{name}"),
-            format!("move-folder/{folder}/"),
-            format!("delete-folder/{folder}/"),
-        ] {
-            tab.open(&format!("/ui/{page}")).await.shows(warning);
-        }
+        tab.open(&format!("/ui/delete-folder/{folder}/")).await.shows(warning).shows("secret anyway");
+        tab.open(&format!("/ui/move-folder/{folder}/"))
+            .await
+            .press("", &[("to", "away")])
+            .await
+            .expect(409, warning);
+        tab.open(&format!("/ui/move/{folder}/{name}")).await.press("", &[("to", "away")]).await;
+        tab.expect(400, "would break wiki/dev").expect(400, "value=\"away\"");
         tab.open(&format!("/ui/secrets/{folder}/{name}"))
             .await
             .press("do=delete", &[])
@@ -193,12 +235,13 @@ async fn removal_of_a_referenced_secret_or_a_login_layer_warns_first() {
             .expect(409, warning);
         tab.api.json(&format!("GET /v1/secrets/{folder}/{name}")).await;
     }
+    tab.open("/ui/move-folder/wiki/dev/db/").await.press("", &[("to", "wiki/dev/pg")]).await.shows("moved");
     // The layer still defines it.
     tab.open("/ui/secrets/wiki/dev/ZONE").await.press("do=delete", &[]).await.shows("deleted");
     let token = token_with_permissions(&vault, "reader", &[("read", "db/*"), ("read", "wiki/dev/*")]).await;
     let mut reader = Tab::new(&vault, &token).await;
-    reader.open("/ui/delete-folder/db/").await.lacks("is a layer");
-    reader.open("/ui/compare?project=wiki").await.shows("The layer wiki/base could not be read");
+    reader.open("/ui/delete-folder/db/").await.lacks("as a layer");
+    reader.open("/ui/compare?project=wiki").await.shows("You cannot read all sources of wiki/dev");
 }
 
 #[tokio::test]

@@ -40,7 +40,7 @@ async fn environment_comes_with_its_layers_and_references() {
         .shows("KEY=dev")
         .lacks("HOST");
 
-    admin.api.expect("DELETE /v1/secrets/shop/base", 204).await;
+    admin.open("/ui/secrets/shop/base").await.press("do=delete", &[]).await.press("do=delete", &[]).await;
     admin
         .open("/ui/secrets/shop/dev")
         .await

@@ -1,6 +1,9 @@
 //! An owner uses a login as a layer.
 
+use serde_json::json;
+
 use super::project_owners::{PASSWORD, confirm, log_in, reads, tick};
+use super::projects::store;
 use super::tab::Tab;
 use crate::vault::Vault;
 
@@ -51,7 +54,7 @@ async fn a_shared_login_is_added_and_its_removal_needs_insisting() {
     assert!(reads(&vault, web, "db/web").await);
 
     admin.api.json(r#"POST /v1/admin/projects/shop/settings {"expand":true}"#).await;
-    admin.api.json(r#"POST /v1/secret/data/shop/prod {"data":{"URL":"${PG_PASSWORD}"}}"#).await;
+    store(&vault, "prod", json!({"URL": "${PG_PASSWORD}"})).await;
     let withdraw = link(admin.open(LAYERS).await, "do=withdraw-login");
     confirm(&mut admin, &withdraw, &[]).await.shows("no longer shared");
     assert!(!reads(&vault, web, "db/web").await);

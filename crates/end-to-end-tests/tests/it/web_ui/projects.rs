@@ -1,6 +1,6 @@
 //! The project editor.
 
-use reqwest::Method;
+use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
 use super::browser::Browser;
@@ -8,7 +8,7 @@ use super::tab::Tab;
 use super::{assert_accessible, put, read_secret, sign_in};
 use crate::audit_log::records;
 use crate::callers::token_with_permissions;
-use crate::vault::{ADMIN, Vault};
+use crate::vault::{ADMIN, Vault, expect};
 
 const SHOP: &str = "/ui/compare?project=shop";
 
@@ -19,13 +19,19 @@ async fn start() -> Vault {
     vault
 }
 
+/// Replaces the stored map, even if that breaks an environment.
 pub(super) async fn store(vault: &Vault, environment: &str, data: Value) {
     let path = format!("/v1/secret/data/shop/{environment}");
-    vault.expect(Method::POST, &path, json!({"data": data}), 200).await;
+    let request = in_stored_form(vault, Method::POST, &path).header("x-allow-broken", "true");
+    expect(request.json(&json!({"data": data})), 200).await;
 }
 
 pub(super) async fn stored(vault: &Vault, environment: &str) -> Value {
-    vault.expect(Method::GET, &format!("/v1/secrets/shop/{environment}"), Value::Null, 200).await
+    expect(in_stored_form(vault, Method::GET, &format!("/v1/secrets/shop/{environment}")), 200).await
+}
+
+pub(super) fn in_stored_form(vault: &Vault, method: Method, path: &str) -> RequestBuilder {
+    vault.request(method, path).bearer_auth(ADMIN).header("x-vault-layers", "stored")
 }
 
 /// Presses the first button whose value starts with `prefix`.
@@ -94,7 +100,6 @@ async fn the_review_warns_of_likely_mistakes() {
     tab.open(SHOP).await.press("paste", &[("env", "hunter2")]).await.expect(400, "lines such as KEY=value");
     for (lines, warning) in [
         ("MASK=sk_••••12", "looks masked"),
-        ("NODE_OPTIONS=--x", "can run code"),
         ("A=1\nmy.key=1\nMY_KEY=2", "both map to the variable"),
         ("HOST=", "with an empty one"),
         ("c2VjcmV0cw==", "not only a value"),

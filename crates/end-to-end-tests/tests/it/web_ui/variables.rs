@@ -239,22 +239,19 @@ async fn folder_environment_inherits_what_none_of_its_maps_sets() {
 }
 
 #[tokio::test]
-async fn plain_deletion_or_move_of_a_layer_warns_first() {
-    const WARNING: &str = "Programs that inherit shop/base will fail to start";
+async fn plain_deletion_or_move_of_a_layer_is_refused() {
+    const REASON: &str = "would break shop/dev: it needs shop/base as a layer";
     let Team { vault, mut admin, .. } = start().await;
-    for page in ["/ui/move/shop/base", "/ui/move-folder/shop/", "/ui/delete-folder/shop/"] {
-        admin.open(page).await.shows(WARNING);
-    }
-    for page in ["/ui/copy/shop/base", "/ui/move/shop/dev"] {
-        admin.open(page).await.lacks("fail to start");
-    }
+    admin.open("/ui/move/shop/base").await.press("", &[("to", "shop/common")]).await;
+    admin.expect(400, REASON).expect(400, "value=\"shop/common\"").lacks("--allow-broken");
     admin
-        .open("/ui/secrets/shop/base")
+        .open("/ui/move-folder/shop/")
         .await
-        .press("do=delete", &[])
+        .press("", &[("to", "store")])
         .await
-        .expect(409, WARNING)
-        .expect(409, "Delete anyway");
+        .expect(409, "Nothing was moved");
+    admin.open("/ui/secrets/shop/base").await.press("do=delete", &[]).await;
+    admin.expect(409, REASON).expect(409, "Delete anyway");
     assert_eq!(stored(&vault, "base").await["version"], 1);
 }
 
@@ -265,7 +262,9 @@ async fn settings_leave_the_variables_alone() {
     bob.open(&settings).await.lacks("pair_key");
     store(&vault, "dev", json!({"LATER": "kept"})).await;
     bob.press("save", &[("description", "Laptops"), ("expires", "soon")]).await.expect(400, "expires-error");
-    bob.press("save", &[("expires", "")]).await.shows("Laptops");
+    // Regression test: saving led to the map's page under Secrets.
+    assert_eq!(bob.press("save", &[("expires", "")]).await.path, DEV);
+    bob.open(&settings).await.shows("Laptops");
     assert_eq!(stored(&vault, "dev").await["data"], json!({"LATER": "kept"}));
 }
 
@@ -287,7 +286,7 @@ async fn owner_adds_a_shared_layer_and_loses_it() {
     ada.press("preview", &[("name", "platform/common")]).await.shows("bob");
     assert!(!reads(&vault, &token, "platform/common").await);
     ada.press("save", &[]).await.open(EDITOR).await;
-    assert_eq!(row(&ada, "REGION"), "||from platform/common|from platform/common");
+    assert_eq!(row(&ada, "REGION"), "|A|from platform/commonB|from platform/commonB");
     assert_eq!(row(bob.open(DEV).await, "DSN"), "|from platform/common");
 
     ada.open(&format!("{MANAGE}&show=access")).await.shows("layer of shop/dev");
@@ -335,7 +334,12 @@ async fn only_members_learn_whom_to_ask() {
     }
     let mut reader =
         Tab::new(&vault, &token_with_permissions(&vault, "dev", &[("read", "shop/dev")]).await).await;
-    reader.open(EDITOR).await.shows("shop/base could not be read").shows("ask an owner: ada").lacks("REGION");
+    reader
+        .open(EDITOR)
+        .await
+        .shows("You need read on /secret/shop/base")
+        .shows("ask an owner: ada")
+        .lacks("REGION");
 }
 
 #[tokio::test]

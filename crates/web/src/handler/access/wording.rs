@@ -53,7 +53,7 @@ fn clauses(project: &AccessToProject, now: Timestamp) -> Vec<String> {
 /// Says when a temporary level ends, and what remains.
 pub(crate) fn until(access: &Effective, now: Timestamp) -> Option<String> {
     let remaining = access.lasting.map(|level| format!(", then {level}")).unwrap_or_default();
-    Some(format!("until {} UTC{remaining}", display::at(access.ends_at?, now)))
+    Some(format!("until {}{remaining}", display::at(access.ends_at?, now)))
 }
 
 pub(crate) fn members(members: &Members) -> String {

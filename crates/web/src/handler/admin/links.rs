@@ -78,7 +78,7 @@ pub(crate) fn held(user: &User, subject: &Subject, grants: &[Grant], all: &[Subj
     let mut links = existing(user, grants, all);
     for (link, grant) in links.iter_mut().zip(grants) {
         if let Some(lent) = grant.role().and_then(|role| temporary.get(role)) {
-            link.text = format!("{} until {} UTC", link.text, display::at(lent.ends_at, user.now));
+            link.text = format!("{} until {}", link.text, display::at(lent.ends_at, user.now));
         }
     }
     links

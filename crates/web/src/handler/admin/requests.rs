@@ -115,7 +115,7 @@ fn state(frame: &Frame, request: &ListedRequest) -> Vec<Link> {
             format!("pending, {} of {} approvals", request.approvals.len(), request.approvals_required)
         }
         (RequestState::Granted, Some(end)) if request.is_active => {
-            format!("granted until {} UTC", frame.at(&end))
+            format!("granted until {}", frame.at(&end))
         }
         (RequestState::Granted, _) => "granted, now ended".to_owned(),
         (RequestState::Covered, _) => "access given in another way".to_owned(),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_formats::paste::likely_mistake;
-use hyperion_vault_formats::{VariableError, Variables, is_restricted};
+use hyperion_vault_formats::{VariableError, Variables};
 
 use super::stored::StoredSecret;
 use crate::view::{Draft, Intent, Place};
@@ -29,19 +29,6 @@ pub(super) fn kept_variables(
 pub(super) fn of_name(place: &Place, variables: &mut Variables) -> Option<String> {
     let error = variable(place, variables).err()?;
     Some(format!("“hyperion-vault run” will fail for this environment: {error}."))
-}
-
-/// Judges every change, because some variables are restricted only with certain values.
-pub(super) fn of_restriction(place: &Place, draft: &Draft) -> Option<String> {
-    let variable = match draft.intent {
-        Intent::Rename => draft.text.as_input().to_owned(),
-        _ => variable(place, &mut Variables::default()).ok()?,
-    };
-    let value = (draft.intent == Intent::Text).then(|| draft.text.as_input());
-    let verb = if value.is_some() { "will" } else { "may" };
-    (draft.intent != Intent::Remove && is_restricted(&variable, value)).then(|| {
-        format!("{variable} can run code or redirect a token, so “hyperion-vault run” {verb} refuse this environment in a project.")
-    })
 }
 
 fn variable(place: &Place, variables: &mut Variables) -> Result<String, VariableError> {

@@ -13,8 +13,7 @@ use zeroize::Zeroizing;
 
 use super::draft::Drafts;
 use super::history::{self, Listing};
-use super::layers::{Inheritance, Recorded};
-use super::stored::{Purpose, Stored, begin_record};
+use super::stored::begin_record;
 use super::{COMPARISON, blank, clipboard, paste, renamed};
 use crate::display::pluralize;
 use crate::failure::{HandlerError, HandlerResult, Problem, sentence};
@@ -24,12 +23,12 @@ use crate::handler::locate::Location;
 use crate::notice::{Notice, NoticeKind};
 use crate::response::{render_mode, render_view, wants_text};
 use crate::session::User;
-use crate::view::{Cell, Compare, Draft, Field, Intent, KeyPanel, Place, Plaintext};
+use crate::view::{Compare, Draft, Expansion, Field, Intent, KeyPanel, Place, Plaintext};
 
 const GENERATED_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 const GENERATED_CHARS: usize = 32;
 /// The buttons that lead to the review, or that are on it.
-const REVIEWING: [&str; 7] = ["review", "restore", "drop", "overwrite", "theirs", "save", "insist"];
+const REVIEWING: [&str; 7] = ["review", "restore", "drop", "overwrite", "current", "save", "insist"];
 
 pub(super) struct Submission<'a> {
     pub(super) ui: &'a WebUi,
@@ -52,10 +51,12 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let form = user.form(call).await?;
     begin_record(COMPARISON, 200, call);
     let mut page = blank(user.frame(call), &Form::parse(call.raw_query())?, &form)?;
+    if let Some(path) = form.button("export") {
+        return Box::pin(export(ui, &user, path, page, call)).await;
+    }
     if let Some(cell) = form.button("copy").and_then(Place::parse).filter(|_| wants_text(&call.headers)) {
         renamed::follow(ui, &user, &form, &mut page)?;
-        return Box::pin(clipboard::copy(ui, &user, &page.project, &sides(ui, &user, &page)?, &cell, call))
-            .await;
+        return Box::pin(clipboard::copy(ui, &sides(ui, &user, &page)?, &cell, call)).await;
     }
     let editor = &mut page.editor;
     let pasted = Some(form.text("env")).filter(|text| !text.trim().is_empty());
@@ -70,6 +71,17 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let mut submission = Submission { ui, user: &user, form: &form, drafts, page, may_commit: false };
     let step = Box::pin(submission.run(call)).await;
     submission.respond(step, call)
+}
+
+/// Responds with the environment at `path`, or with the page and the reason why not.
+async fn export(ui: &WebUi, user: &User, path: &str, mut page: Compare, call: &mut Call) -> HandlerResult {
+    let Problem { status, message } = match clipboard::export(ui, &ui.locate(user, path)?, call).await {
+        Ok(response) => return Ok(response),
+        Err(failure) => problem_of(failure)?,
+    };
+    ui.compare(user, &mut page, &[], call).await?;
+    page.problem = Some(format!("Nothing was exported. {message}"));
+    render_view(status, &page, render_mode(&call.headers))
 }
 
 /// Opens the review of a rollback, to which the page of an environment's map leads.
@@ -154,8 +166,12 @@ impl Submission<'_> {
             }
         };
         page.editor.drafts.extend(drafts.changes);
-        if page.editor.targets.is_empty() && page.editor.pasted.is_some() {
-            page.editor.targets.extend(page.editor.target.clone());
+        let editor = &mut page.editor;
+        // Pasted text must not move to another environment because its own is no longer offered.
+        if let Some(target) = editor.target.as_ref().filter(|_| editor.pasted.is_some())
+            && !editor.targets.contains(target)
+        {
+            editor.targets.push(target.clone());
         }
         render_view(status, &page, render_mode(&call.headers))
     }
@@ -279,77 +295,19 @@ impl Submission<'_> {
         call: &mut Call,
     ) -> Result<Step, HandlerError> {
         let changed: Vec<_> = self.drafts.changes.keys().cloned().collect();
-        let layered = Box::pin(self.ui.compare(self.user, &mut self.page, &changed, call)).await?;
-        Box::pin(self.reveal(sides, layered.as_ref(), call)).await?;
+        let inheritance = Box::pin(self.ui.compare(self.user, &mut self.page, &changed, call)).await?;
+        Box::pin(self.reveal(sides, &inheritance, call)).await?;
         Box::pin(self.offer_rename(sides, call)).await?;
         Box::pin(self.list_changes(sides, call)).await?;
-        if let Some(cell) = self.form.button("copy").and_then(Place::parse)
-            && !self.page.editor.drafts.contains_key(&cell)
-        {
-            self.page
-                .problem
-                .get_or_insert(format!("Nothing was copied: {} no longer has a value.", cell.label()));
+        if let Some(cell) = self.form.button("copy").and_then(Place::parse) {
+            let Compare { editor, problem, .. } = &mut self.page;
+            if let Some(Expansion::Failed(reason)) = editor.expansions.get(&cell) {
+                problem.get_or_insert(format!("Nothing was copied. {reason}"));
+            } else if !editor.drafts.contains_key(&cell) {
+                problem.get_or_insert(format!("Nothing was copied: {} no longer has a value.", cell.label()));
+            }
         }
         Ok(Step::Show(status))
-    }
-
-    async fn reveal(
-        &mut self,
-        sides: &[Location],
-        layered: Option<&(Recorded, Inheritance)>,
-        call: &mut Call,
-    ) -> Result<(), HandlerError> {
-        // Without scripts, Copy shows the value so that it can be selected.
-        let copied = self.form.button("copy").and_then(Place::parse);
-        let own = self.open_cells(|cell| match cell {
-            Cell::Inherited { .. } => None,
-            cell => Some(matches!(cell, Cell::Value(_))),
-        });
-        let stored = Stored::load(self.ui, sides, &own, Purpose::Reveal, call).await?;
-        for place in own {
-            let secret = stored.get(&place)?;
-            let is_copied = copied.as_ref() == Some(&place);
-            let revealed = if is_copied { secret.show(&place.key) } else { secret.reveal(&place.key) };
-            self.page.editor.drafts.extend(revealed.map(|draft| (place, draft)));
-        }
-        let Some((project, inheritance)) = layered else { return Ok(()) };
-        let inherited = self.open_cells(|cell| match cell {
-            Cell::Inherited { layer, .. } => Some(!inheritance.is_shown(layer)),
-            _ => None,
-        });
-        let sources =
-            Vec::from_iter(inherited.iter().filter_map(|place| Some(inheritance.source(place)?.1.clone())));
-        let stored = Stored::load(self.ui, sides, &inherited, Purpose::Compare, call).await?;
-        let layers = project.open(self.ui, &sources, Purpose::Reveal, call).await?;
-        for place in inherited {
-            if let Some((layer, source)) = inheritance.source(&place)
-                && let Some(value) = layers.get(source)?.values.get(&source.key)
-            {
-                // An override of a login's variable would not follow its rotation.
-                let draft = if copied.as_ref() == Some(&place) || inheritance.is_login(layer) {
-                    Draft::new(Intent::Show, "", Plaintext::new(value.bytes.clone()))
-                } else {
-                    stored.get(&place)?.offer(&place.key, value)
-                };
-                self.page.editor.drafts.insert(place, draft);
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns the unchanged cells to reveal. `select` skips a cell, or says whether `reveal_all` includes it.
-    fn open_cells(&self, select: impl Fn(Cell) -> Option<bool>) -> Vec<Place> {
-        let reveals_all = self.pressed("reveal_all");
-        let mut open = Vec::new();
-        for row in self.page.rows() {
-            for (side, cell) in row.cells.iter().enumerate() {
-                let Some(is_included) = select(*cell) else { continue };
-                let place = row.place(&side);
-                let is_open = self.drafts.open.contains(&place) || (reveals_all && is_included);
-                open.extend((is_open && !self.drafts.changes.contains_key(&place)).then_some(place));
-            }
-        }
-        open
     }
 
     /// Fills in the history of the panel's key, or else that of all keys if it is open.

@@ -3,11 +3,11 @@
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::Operation;
+use hyperion_vault_core::secret::SecretFormat;
 use hyperion_vault_pipeline::Call;
-use hyperion_vault_projects::ProjectSummary;
 use hyperion_vault_projects::variables::Variables;
+use hyperion_vault_projects::{ListedPreview, ProjectSummary};
 
-use super::layers::Recorded;
 use super::{projects, renamed};
 use crate::frontend::WebUi;
 use crate::handler::admin::project::environment_address;
@@ -19,7 +19,61 @@ use crate::view::{Compare, Field, Link};
 
 const OFFERED_MAX: usize = 100;
 
+/// A recorded project, with the root of its mount.
+struct Recorded {
+    summary: ProjectSummary,
+    previews: Vec<ListedPreview>,
+    root: Location,
+}
+
+/// The environment or preview that a name stands for, or is a part of.
+pub(crate) struct EnclosingEnvironment {
+    pub(crate) name: SecretName,
+    /// The folder of its project.
+    pub(crate) project: SecretName,
+    /// Whether its variables are the secrets below its name.
+    pub(crate) is_folder: bool,
+    pub(crate) has_previews: bool,
+    /// Whether layers or references can make its variables differ from the stored ones.
+    pub(crate) needs_resolving: bool,
+}
+
 impl WebUi {
+    /// It authorizes nothing.
+    pub(crate) fn environment_at(&self, name: &SecretName) -> Result<Option<EnclosingEnvironment>, AppError> {
+        let all = self.projects.all(&self.projects.replica.view())?;
+        let found = all.iter().find_map(|project| Some((project, project.environment_at(name)?)));
+        let Some((project, environment)) = found else { return Ok(None) };
+        let path = project.path_of(&environment.name).map_err(AppError::internal)?;
+        let has_previews = environment.previews.is_some();
+        let is_preview = has_previews && path != *name;
+        let name = if is_preview { name.clone() } else { path };
+        let format = self.secrets.state(&name)?.map(|secret| secret.format);
+        if format.is_some_and(|format| format != SecretFormat::Map) {
+            return Ok(None);
+        }
+        Ok(Some(EnclosingEnvironment {
+            name,
+            project: project.folder.clone(),
+            is_folder: environment.is_folder && !has_previews && format.is_none(),
+            has_previews,
+            needs_resolving: is_preview || project.expand.is_some() || !environment.layers().is_empty(),
+        }))
+    }
+
+    /// Whether `name` is an environment or preview whose variables can differ from the stored ones.
+    pub(crate) fn needs_resolving(&self, name: &SecretName) -> Result<bool, AppError> {
+        Ok(self.environment_at(name)?.is_some_and(|found| found.name == *name && found.needs_resolving))
+    }
+
+    /// Whether `folder` is that of a project, or has one below it.
+    pub(crate) fn has_project(&self, folder: &SecretName) -> Result<bool, AppError> {
+        let all = self.projects.all(&self.projects.replica.view())?;
+        let mut folders = all.iter().map(|project| &project.folder);
+        Ok(folders
+            .any(|it| it == folder || relative_name(it.as_qualified(), folder.as_qualified()).is_some()))
+    }
+
     pub(crate) fn variables(&self, call: &Call) -> Variables<'_> {
         Variables::new(&self.projects, call.is_read_address_allowed())
     }
@@ -31,7 +85,7 @@ impl WebUi {
         Ok(project.map(|project| project.expand.is_some()))
     }
 
-    pub(super) fn visible_project(
+    pub(crate) fn visible_project(
         &self,
         user: &User,
         folder: &str,
@@ -44,7 +98,7 @@ impl WebUi {
         }
     }
 
-    pub(super) fn recorded(&self, user: &User, path: &str) -> Result<Option<Recorded>, AppError> {
+    fn recorded(&self, user: &User, path: &str) -> Result<Option<Recorded>, AppError> {
         let Location { user, name } = self.locate(user, path.trim_end_matches('/'))?;
         let Some(summary) = self.visible_project(&user, &name)? else { return Ok(None) };
         let previews = self.projects.previews(&user.principal, &name)?;
@@ -80,13 +134,13 @@ impl WebUi {
         Ok(None)
     }
 
-    /// Makes the project's environments the sides, unless the address already selects some. Also returns whether a map
+    /// Makes the project's environments the sides, unless the address already selects some. Returns whether a map
     /// takes precedence over the folder of its name.
     pub(super) async fn select_environments(
         &self,
         user: &User,
         page: &mut Compare,
-    ) -> Result<(Option<Recorded>, bool), AppError> {
+    ) -> Result<bool, AppError> {
         let at = self.locate(user, page.project.trim_end_matches('/'))?;
         let listed = self.list_visible(&at.user, &at.name).await?;
         let recorded = self.recorded(user, &page.project)?;
@@ -126,8 +180,7 @@ impl WebUi {
         let is_omitted = |name: &&str| page.sides.iter().all(|side| side.value != join(&page.project, name));
         let omitted = environments.into_iter().chain(others).filter(is_omitted).take(OFFERED_MAX);
         page.omitted = omitted.map(str::to_owned).collect();
-        let prefers_maps = children.prefers_maps() || (recorded.is_some() && page.sides.len() == 1);
-        Ok((recorded, prefers_maps))
+        Ok(children.prefers_maps() || (recorded.is_some() && page.sides.len() == 1))
     }
 }
 
@@ -138,7 +191,7 @@ fn describe_project(Recorded { summary, previews, root }: &Recorded, page: &mut 
         page.links
             .push(Link::new(format!("Set keys in {}", map.name), edit_address(&summary.mount, &map.path)));
     }
-    page.editor.environments = renamed::identities(summary);
+    renamed::remember(summary, &mut page.editor.environments);
     if !summary.can_manage {
         page.owners = summary
             .owners

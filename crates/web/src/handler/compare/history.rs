@@ -11,11 +11,12 @@ use hyperion_vault_core::secret::{Secret, SecretFormat, VersionNumber};
 use hyperion_vault_core::variable_change::ChangeId;
 use hyperion_vault_pipeline::Call;
 use hyperion_vault_projects::variables::{
-    ChangeKind, HistoryQuery, ListedChange, ListedMap, Scope, VariableChange,
+    ChangeFailure, ChangeKind, HISTORY_PAGE_MAX, HistoryQuery, LayerEdit, LayerEditKind, ListedChange,
+    ListedMap, Options, Scope, VariableChange,
 };
 
 use super::draft::{Drafts, malformed};
-use super::stored::{audit, begin_record, end_record, path_of, side_of};
+use super::stored::{audit, begin_record, end_record, path_of, side_of, unrecorded};
 use crate::display::{self, pluralize};
 use crate::failure::HandlerError;
 use crate::frontend::WebUi;
@@ -34,6 +35,14 @@ struct Shown<'a> {
     place: &'a Place,
     user: &'a User,
     secret: Secret,
+}
+
+#[derive(PartialEq, Eq)]
+enum Undoing {
+    Offered,
+    Done,
+    /// The user may not undo all of the change, or nobody can.
+    Impossible,
 }
 
 pub(super) struct Listing<'a> {
@@ -77,7 +86,7 @@ impl Listing<'_> {
         if shown.is_empty() || !call.is_read_address_allowed() {
             return Ok(history);
         }
-        let query = HistoryQuery {
+        let mut query = HistoryQuery {
             scope: Scope::Maps(shown.iter().map(|map| path_of(map.user, &map.secret.name)).collect()),
             variable: self.key.map(str::to_owned),
             before,
@@ -89,10 +98,69 @@ impl Listing<'_> {
         let page = variables.history(&self.user.principal, &query, &mut call.audit).await?;
         end_record(call).await?;
         history.older = page.next.map(|id| id.to_string());
+        let mut older = Vec::new();
+        let is_listed = |id| page.changes.iter().any(|change| change.id == id);
+        if page.next.is_some() && !page.changes.iter().filter_map(|change| change.undoes).all(is_listed) {
+            query = HistoryQuery { before: page.next, limit: HISTORY_PAGE_MAX, ..query };
+            older = variables.history(&self.user.principal, &query, &mut unrecorded(call)).await?.changes;
+        }
+        let mut undone = Vec::new();
         for change in &page.changes {
-            history.changes.push(self.change(change, &shown)?);
+            let undoing = if undone.contains(&change.id) {
+                Undoing::Done
+            } else {
+                // An undo that was itself undone leaves its change in force.
+                undone.extend(change.undoes);
+                self.undoing(change, &shown, &query.scope, before.is_none(), call).await
+            };
+            let mut listed = self.change(change, &shown, &undoing)?;
+            listed.undoes = change.undoes.map(|id| {
+                let earlier = page.changes.iter().chain(&older).find(|earlier| earlier.id == id);
+                earlier.map_or_else(|| "an earlier change".to_owned(), |earlier| self.describe(earlier))
+            });
+            history.changes.push(listed);
         }
         Ok(history)
+    }
+
+    /// Plans the undo only if the page cannot tell, because that resolves every environment that the change reaches.
+    async fn undoing(
+        &self,
+        change: &ListedChange,
+        shown: &[Shown<'_>],
+        scope: &Scope,
+        is_first_page: bool,
+        call: &mut Call,
+    ) -> Undoing {
+        let own = shown.iter().find(|it| change.maps.iter().any(|map| map.map == it.secret.name));
+        let Some(Shown { user, .. }) = own else { return Undoing::Impossible };
+        if change.maps.iter().all(|map| map.layers.is_empty()) {
+            // The first version has nothing before it to go back to.
+            let can_undo =
+                |map: &ListedMap| user.may(Operation::Edit, &map.map) && map.version > VersionNumber::FIRST;
+            if !change.maps.iter().all(can_undo) || change.maps.iter().all(|map| map.variables.is_empty()) {
+                return Undoing::Impossible;
+            }
+            if change.other_maps == 0 && is_first_page {
+                return Undoing::Offered;
+            }
+        }
+        let options = Options { is_dry_run: true, allow_broken: true, ..Options::default() };
+        let variables = self.ui.variables(call);
+        let caller = &self.user.principal;
+        match Box::pin(variables.undo(caller, scope, Some(change.id), &options, &mut unrecorded(call))).await
+        {
+            Ok(plan) if plan.maps.is_empty() => Undoing::Done,
+            // The review says who has changed a key since.
+            Ok(_) | Err(ChangeFailure::Refused(_)) => Undoing::Offered,
+            Err(ChangeFailure::Failed(_)) => Undoing::Impossible,
+        }
+    }
+
+    fn describe(&self, change: &ListedChange) -> String {
+        let reason =
+            change.reason.as_ref().map(|reason| format!(" (“{}”)", reason.as_str())).unwrap_or_default();
+        format!("the change of {}, by {}{reason}", display::at(change.at, self.user.now), author_of(change))
     }
 
     fn readable<'a>(&'a self, maps: &'a [Place]) -> Result<Vec<Shown<'a>>, AppError> {
@@ -109,11 +177,15 @@ impl Listing<'_> {
         Ok(shown)
     }
 
-    fn change(&self, change: &ListedChange, shown: &[Shown<'_>]) -> Result<PastChange, AppError> {
+    fn change(
+        &self,
+        change: &ListedChange,
+        shown: &[Shown<'_>],
+        undoing: &Undoing,
+    ) -> Result<PastChange, AppError> {
         let mut events = Vec::new();
         let mut notes = Vec::new();
         let mut undone = Vec::new();
-        let mut can_undo = change.maps.iter().any(|map| !map.variables.is_empty());
         for map in &change.maps {
             let own = shown.iter().find(|it| it.secret.name == map.map);
             let link = match (own, shown.first()) {
@@ -123,14 +195,11 @@ impl Listing<'_> {
                 ),
                 _ => Link::plain(map.map.as_str()),
             };
+            events.extend(map.layers.iter().map(|edit| layer_event(edit, link.clone())));
             let named = map.variables.iter().take(EVENTS_MAX);
             events.extend(named.map(|variable| self.event(map, variable, own, link.clone())));
             notes.extend(note(map));
-            if let Some(own) = own {
-                undone.push(own.place.to_string());
-                // The first version has nothing before it to go back to.
-                can_undo &= own.user.may(Operation::Edit, &map.map) && map.version > VersionNumber::FIRST;
-            }
+            undone.extend(own.map(|own| own.place.to_string()));
         }
         if change.other_maps > 0 {
             notes.push(format!(
@@ -140,12 +209,13 @@ impl Listing<'_> {
         }
         Ok(PastChange {
             at: change.at,
-            by: change.author.as_ref().map_or("unknown", |author| display::actor(author.as_str())).to_owned(),
+            by: author_of(change).to_owned(),
             reason: change.reason.as_ref().map(|reason| reason.as_str().to_owned()),
-            is_undo: change.undoes.is_some(),
+            undoes: None,
+            is_undone: *undoing == Undoing::Done,
             events,
             notes,
-            undo: (can_undo && !undone.is_empty()).then(|| format!("{},{}", change.id, undone.join(","))),
+            undo: (*undoing == Undoing::Offered).then(|| format!("{},{}", change.id, undone.join(","))),
         })
     }
 
@@ -158,9 +228,12 @@ impl Listing<'_> {
     ) -> KeyEvent {
         let key = &variable.name;
         let (verb, had_value) = match &variable.kind {
+            ChangeKind::Changed if !map.layers.is_empty() => {
+                ("comes from another source in".to_owned(), false)
+            }
             ChangeKind::Added => ("added to".to_owned(), false),
             ChangeKind::Changed | ChangeKind::Written => ("changed in".to_owned(), true),
-            ChangeKind::Removed => ("removed from".to_owned(), true),
+            ChangeKind::Removed => ("removed from".to_owned(), map.layers.is_empty()),
             ChangeKind::Renamed { from } => (format!("renamed from {from} in"), false),
         };
         let mut event =
@@ -180,10 +253,31 @@ impl Listing<'_> {
     }
 }
 
+fn author_of(change: &ListedChange) -> &str {
+    change.author.as_ref().map_or("unknown", |author| display::actor(author.as_str()))
+}
+
+fn layer_event(edit: &LayerEdit, environment: Link) -> KeyEvent {
+    let verb = match edit.kind {
+        LayerEditKind::Added => "added as a layer to",
+        LayerEditKind::Removed => "removed as a layer from",
+        LayerEditKind::Moved => "moved among the layers of",
+    };
+    let key = edit.layer.as_str().to_owned();
+    KeyEvent { key, verb: verb.to_owned(), secret: environment, before: None, previous: None, restore: None }
+}
+
 /// Says what the events of a map leave out.
 fn note(map: &ListedMap) -> Option<String> {
     let name = map.map.as_str();
     match (map.compared_with, map.variables.len()) {
+        (_, count) if count > EVENTS_MAX => {
+            Some(format!("It changed {} in {name}.", pluralize((count - EVENTS_MAX) as u64, "more key")))
+        }
+        (None, _) if !map.layers.is_empty() => {
+            Some(format!("Which variables of {name} it affected is unknown."))
+        }
+        _ if !map.layers.is_empty() => None,
         (None, _) => Some(format!(
             "What version {} changed in {name} is unknown, because its values or those before it are gone.",
             map.version.get()
@@ -194,9 +288,6 @@ fn note(map: &ListedMap) -> Option<String> {
         )),
         (Some(VersionNumber::NONE), 0) => Some(format!("It created {name}.")),
         (_, 0) => Some(format!("It changed no key in {name}.")),
-        (_, count) if count > EVENTS_MAX => {
-            Some(format!("It changed {} in {name}.", pluralize((count - EVENTS_MAX) as u64, "more key")))
-        }
         _ => None,
     }
 }

@@ -1,22 +1,22 @@
 //! Turns pasted text into drafts: keys of a map, or secrets in a folder.
 
 use std::collections::BTreeMap;
+use std::slice;
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_formats::keys::key_of;
-use hyperion_vault_formats::{Entries, Entry, File, ReadErrorCause, ReadOptions, read_file};
+use hyperion_vault_formats::{Entry, File, ReadErrorCause, ReadOptions, read_file};
 use hyperion_vault_pipeline::Call;
 
 use super::draft::CHANGES_MAX;
 use super::editor::Submission;
-use super::stored::{Purpose, Stored, side_of, typed, unrecorded};
+use super::layers::{Inheritance, Variable, has_references, variable_of};
+use super::stored::{Purpose, Stored, StoredSecret, side_of, typed};
 use crate::display::first_of;
 use crate::failure::{HandlerError, sentence};
 use crate::form::Form;
-use crate::frontend::WebUi;
 use crate::handler::edit::import::describe;
 use crate::handler::locate::Location;
-use crate::payload::{StoredValue, entries};
+use crate::payload::StoredValue;
 use crate::view::{Compare, ComparisonFilter, Intent, Place};
 
 const EXPECTED_LINES: &str = "enter lines such as KEY=value";
@@ -43,35 +43,18 @@ fn parse(text: &str) -> Result<File, HandlerError> {
     Ok(file)
 }
 
-/// Returns the variables of the side's download, or none if that is what the side stores. A paste must work while a
-/// reference is broken or a layer is refused, and a download fails then.
-async fn resolved(ui: &WebUi, side: &Location, call: &mut Call) -> Result<Entries, AppError> {
-    let name = side.secret("")?;
-    let needs_resolving =
-        ui.secrets.needs_resolving(&name, false)? || ui.secrets.needs_resolving(&name, true)?;
-    if !needs_resolving || !call.is_read_address_allowed() {
-        return Ok(Entries::default());
-    }
-    match ui.secrets.read_resolved(&side.user.principal, &name, None, &mut unrecorded(call)).await {
-        Ok(environment) => entries(&environment.map),
-        Err(AppError::Denied(_) | AppError::Rejected(..)) => Ok(Entries::default()),
-        Err(error) => Err(error),
-    }
+/// Returns the map's keys by the variables that they set.
+fn keys_by_variable<'a>(map: &'a StoredSecret<'_>) -> BTreeMap<String, &'a String> {
+    map.values.keys().map(|key| (variable_of(&Place::new(0, "", key)), key)).collect()
 }
 
 /// Says what a value that differs from the `current` one detaches its variable from, as one of an outdated download does.
-fn detachment(
-    pasted: &Entry,
-    stored: Option<&StoredValue>,
-    current: Option<&Entry>,
-    expands: bool,
-) -> Option<&'static str> {
-    let has_reference = |text: &[u8]| expands && text.windows(2).any(|pair| pair == b"${");
-    match stored {
-        Some(stored) => (has_reference(&stored.bytes) && !has_reference(pasted.text().as_bytes()))
-            .then_some("will lose its references"),
-        None => current.map(|_| "will override an inherited value"),
+fn detachment(pasted: &Entry, current: &Variable) -> Option<&'static str> {
+    if current.layer.is_some() {
+        return Some("will override an inherited value");
     }
+    (current.has_references && !has_references(pasted.text().as_bytes()))
+        .then_some("will lose its references")
 }
 
 impl Submission<'_> {
@@ -86,7 +69,7 @@ impl Submission<'_> {
         }
         let side = side_of(sides, target)?;
         let expands = self.ui.expansion(&side.secret("")?)? == Some(true);
-        let resolved = Box::pin(resolved(self.ui, side, call)).await?;
+        let inheritance = Inheritance::load(self.ui, "", slice::from_ref(side), call).await?;
         let places = Vec::from_iter(file.entries.iter().map(|(key, _)| match target.name.as_str() {
             Compare::FOLDER_TARGET => Place::new(target.side, key, ""),
             map => Place::new(target.side, map, key),
@@ -95,7 +78,17 @@ impl Submission<'_> {
         let mut drafts = Vec::new();
         let mut derived = Vec::new();
         let mut notes = Vec::from_iter(file.notes.iter().map(|note| sentence(&note.to_string())));
-        for (place, (key, entry)) in places.into_iter().zip(file.entries.iter()) {
+        // In an environment, `db-host` is the variable that its key `DB_HOST` already sets.
+        let map = stored.get(target).ok().filter(|_| !self.page.project.is_empty());
+        let keys = map.map(keys_by_variable).unwrap_or_default();
+        for (mut place, (key, entry)) in places.into_iter().zip(file.entries.iter()) {
+            if !stored.get(&place)?.has(&place.key)
+                && let Some(own) = keys.get(&variable_of(&place))
+                && file.entries.get(own).is_none()
+            {
+                notes.push(format!("{key} is the same variable as {own}, so it sets that key."));
+                place.key.clone_from(own);
+            }
             let json = entry.json().filter(|_| !place.key.is_empty());
             let text = json.unwrap_or(entry.text());
             let seen = editor.shown.get(&place.secret()).map_or("", String::as_str);
@@ -104,13 +97,12 @@ impl Submission<'_> {
                 return Err(invalid(format!("the value of {key} has control characters: use the CLI")));
             }
             // A `.env` file has no types, so `PORT=1` leaves a stored number alone.
-            let old = stored.get(&place)?.values.get(&place.key);
-            let is_same =
-                old.is_some_and(|old| *old.bytes == text.as_bytes() && (old.is_json || json.is_none()));
-            let current = key_of(&resolved, key).and_then(|key| resolved.get(key));
+            let is_equal =
+                |old: &StoredValue| *old.bytes == text.as_bytes() && (old.is_json || json.is_none());
+            let is_same = stored.get(&place)?.values.get(&place.key).is_some_and(is_equal);
+            let current = inheritance.namesake(&place.on(0));
             // A copy would stop following its layer, its references or its login's rotation.
-            let is_derived = current
-                .is_some_and(|it| it.text() == entry.text() && (it.json().is_some() || json.is_none()));
+            let is_derived = current.is_some_and(|variable| is_equal(&variable.value));
             match self.drafts.changes.get(&place) {
                 Some(earlier) if earlier.is_typed() && earlier.text.as_input() == draft.text.as_input() => {}
                 Some(_) => {
@@ -119,7 +111,9 @@ impl Submission<'_> {
                 None if is_same => {}
                 None if is_derived => derived.push(key.to_owned()),
                 None => {
-                    notes.extend(detachment(entry, old, current, expands).map(|it| format!("{key} {it}.")));
+                    notes.extend(
+                        current.and_then(|it| detachment(entry, it)).map(|it| format!("{key} {it}.")),
+                    );
                     drafts.push((place, draft));
                 }
             }

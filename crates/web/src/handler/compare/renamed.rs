@@ -1,5 +1,5 @@
-//! Follows an environment or project that is renamed while its page is open. The address names the environments, so the
-//! form also carries their IDs, which survive a rename.
+//! Notices an environment or project that is renamed or deleted while its page is open. The address names the
+//! environments, so the form also carries their IDs, which survive a rename.
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::VersionTag;
@@ -11,9 +11,24 @@ use crate::listing::{join, relative_name};
 use crate::session::User;
 use crate::view::{Compare, Place};
 
-/// Returns the values of the field `environment`, as `ID,NAME`.
-pub(super) fn identities(project: &ProjectSummary) -> Vec<String> {
-    project.environments.iter().filter_map(|it| Some(format!("{},{}", it.id?, it.name))).collect()
+/// Updates the values of the field `environment`, which are `ID,NAME`. Those of environments that are gone stay.
+pub(super) fn remember(project: &ProjectSummary, known: &mut Vec<String>) {
+    let is_current = |(id, name): (&str, &str)| {
+        name_of(project, id).is_some()
+            || project.environments.iter().any(|environment| environment.name == name)
+    };
+    known.retain(|text| !text.split_once(',').is_none_or(is_current));
+    known.extend(project.environments.iter().filter_map(|it| Some(format!("{},{}", it.id?, it.name))));
+}
+
+/// Whether `path` is in an environment that the page knew, and that no project has any more.
+pub(super) fn is_deleted(ui: &WebUi, page: &Compare, path: &str) -> Result<bool, AppError> {
+    let name = relative_name(path, page.project.trim_end_matches('/')).and_then(|it| it.split('/').next());
+    let mut known = page.editor.environments.iter().filter_map(|text| text.split_once(','));
+    let Some((id, _)) = known.find(|(_, known)| Some(*known) == name) else { return Ok(false) };
+    let all = ui.projects.all(&ui.projects.replica.view())?;
+    let mut ids = all.iter().flat_map(|project| project.environments.iter().map(|it| project.id_of(it)));
+    Ok(ids.all(|existing| existing.to_string() != id))
 }
 
 /// Gives the page's sides their current names, and says so in a note. Returns the indexes of those that changed.
@@ -43,7 +58,7 @@ pub(super) fn follow(
         }
     }
     page.project = new_project;
-    page.editor.environments = identities(&project);
+    remember(&project, &mut page.editor.environments);
     page.editor.notes.append(&mut notes);
     Ok(moved)
 }

@@ -4,20 +4,22 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::replica::request;
 use hyperion_vault_audit::Action as AuditAction;
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::secret::VersionNumber;
 use hyperion_vault_core::variable_change::Reason;
 use hyperion_vault_formats::resolve::Content;
 use hyperion_vault_pipeline::Call;
 use hyperion_vault_projects::variables::{
-    ChangeFailure, ChangeKind, Edit, EditKind, MapPlan, ObjectionKind, Options, Plan, Scope,
+    ChangeFailure, ChangeKind, Edit, EditKind, LayerEditKind, MapPlan, ObjectionKind, Options, Plan, Scope,
 };
 
 use super::editor::{Step, Submission};
 use super::stored::{Purpose, Stored, begin_record, end_record, unrecorded};
-use super::{NOT_REVEALED, caution, edits, history, whole};
+use super::{NOT_REVEALED, caution, edits, history, renamed, whole};
 use crate::display;
-use crate::failure::{HandlerError, sentence};
+use crate::failure::{HandlerError, Problem, denial, sentence};
 use crate::handler::locate::Location;
 use crate::view::{Conflict, Draft, Intent, Place, Review, Reviewed, UndoPreview, UndoRow};
 
@@ -43,6 +45,15 @@ fn findings(result: Result<Plan, ChangeFailure>) -> Result<Plan, AppError> {
         Ok(plan) => Ok(plan),
         Err(ChangeFailure::Refused(plan)) => Ok(*plan),
         Err(ChangeFailure::Failed(error)) => Err(error),
+    }
+}
+
+fn objection_of(error: AppError) -> Result<Problem, HandlerError> {
+    match &error {
+        AppError::Denied(denied) => {
+            Ok(Problem { status: StatusCode::FORBIDDEN, message: denial(denied, None) })
+        }
+        _ => HandlerError::from(error).into_problem(),
     }
 }
 
@@ -75,7 +86,7 @@ impl Submission<'_> {
             self.page.editor.review = None;
             return Ok(None);
         }
-        self.reveal_conflict(sides, call).await?;
+        Box::pin(self.show_replaced(&stored, sides, call)).await?;
         let options = match self.confirmed(proposal.refusal, call) {
             Ok(options) => options,
             Err(status) => return Ok(Some(Step::Show(status))),
@@ -89,6 +100,11 @@ impl Submission<'_> {
             self.drafts.changes.retain(|place, _| place.key.is_empty());
             end_record(call).await?;
         }
+        // The review has checked these secrets together. One of them alone may refer to another that is not saved yet.
+        if options.allow_broken || proposal.secrets.len() > 1 {
+            request::insist();
+        }
+        request::use_stored_form();
         let result = whole::write(self.ui, &stored, &mut self.drafts.changes, call).await;
         let saved = count - self.drafts.changes.len();
         if result.is_err() && saved > 0 {
@@ -107,11 +123,19 @@ impl Submission<'_> {
         let mut review = Review::default();
         let mut edits = Vec::new();
         let mut variables = BTreeMap::new();
+        let paths = self.page.sides.iter().map(|side| &side.value).chain(&self.page.editor.further);
+        let deleted = paths.map(|path| Ok(renamed::is_deleted(self.ui, &self.page, path)?.then_some(path)));
+        let deleted = deleted.collect::<Result<Vec<_>, AppError>>()?;
         for (place, draft) in changes {
             let secret = stored.get(place)?;
             let is_new = !secret.has(&place.key);
             let mut reviewed = Reviewed { is_new, ..Reviewed::default() };
-            let has_effect = if place.key.is_empty() {
+            let has_effect = if let Some(Some(path)) = deleted.get(place.side) {
+                Err(AppError::Conflict(format!(
+                    "{path} was deleted while you were editing. Discard this change, or have an owner restore the \
+                     environment under Manage"
+                )))
+            } else if place.key.is_empty() {
                 whole::proposed(stored, changes, place, draft)
                     .map(|content| content.map(|_| proposal.secrets.push(place.clone())))
             } else {
@@ -121,7 +145,6 @@ impl Submission<'_> {
                 Ok(None) => continue,
                 Ok(Some(())) => {
                     reviewed.cautions.extend(caution::of_value(draft, is_new));
-                    reviewed.cautions.extend(caution::of_restriction(place, draft));
                     if is_new {
                         let kept = variables
                             .entry(place.secret())
@@ -136,7 +159,7 @@ impl Submission<'_> {
                     }
                 }
                 Err(error) => {
-                    let problem = HandlerError::from(error).into_problem()?;
+                    let problem = objection_of(error)?;
                     reviewed.error = Some(problem.message);
                     proposal.refusal.get_or_insert(problem.status);
                 }
@@ -179,11 +202,8 @@ impl Submission<'_> {
             match (place.and_then(|place| review.drafts.get_mut(place)), current) {
                 (Some(reviewed), Some(current)) => {
                     let author = author.map_or("someone else", |author| display::actor(author.as_str()));
-                    reviewed.conflict = Some(Conflict {
-                        current: current.to_string(),
-                        author: author.to_owned(),
-                        value: None,
-                    });
+                    reviewed.conflict =
+                        Some(Conflict { current: current.to_string(), author: author.to_owned() });
                 }
                 (Some(reviewed), None) => reviewed.error = Some(sentence(&objection.to_string())),
                 (None, _) => editor.warnings.push(sentence(&objection.to_string())),
@@ -203,17 +223,6 @@ impl Submission<'_> {
             contents.extend(whole::proposed(stored, changes, place, draft)?.map(|content| (path, content)));
         }
         Ok(contents)
-    }
-
-    /// Shows the other value of a conflict, which the audit log records as a read.
-    async fn reveal_conflict(&mut self, sides: &[Location], call: &mut Call) -> Result<(), HandlerError> {
-        let Some(place) = self.form.button("theirs").and_then(Place::parse) else { return Ok(()) };
-        let reviewed = self.page.editor.review.as_mut().and_then(|review| review.drafts.get_mut(&place));
-        let Some(conflict) = reviewed.and_then(|reviewed| reviewed.conflict.as_mut()) else { return Ok(()) };
-        let stored =
-            Stored::load(self.ui, sides, std::slice::from_ref(&place), Purpose::Reveal, call).await?;
-        conflict.value = stored.get(&place)?.show(&place.key).map(|draft| draft.text);
-        Ok(())
     }
 
     /// Returns the options with which to commit what is reviewed, or the status with which to show the review.
@@ -260,8 +269,21 @@ impl Submission<'_> {
         let scope = Scope::Maps(maps);
         let variables = self.ui.variables(call);
         let caller = &self.user.principal;
-        let plan =
-            findings(variables.undo(caller, &scope, Some(id), &dry_run(), &mut unrecorded(call)).await)?;
+        let mut broken = Vec::new();
+        let planned =
+            Box::pin(variables.undo(caller, &scope, Some(id), &dry_run(), &mut unrecorded(call))).await;
+        let plan = match findings(planned) {
+            // A change of layers has no plan unless the caller insists.
+            Err(refusal @ AppError::Rejected(ErrorCode::ForceRequired, _)) => {
+                broken.push(HandlerError::from(refusal).into_form_message()?);
+                let options = Options { allow_broken: true, ..dry_run() };
+                findings(
+                    Box::pin(variables.undo(caller, &scope, Some(id), &options, &mut unrecorded(call))).await,
+                )?
+            }
+            planned => planned?,
+        };
+        broken.extend(sentences(&plan.broken));
         call.audit.set_secrets_in(plan.maps.iter().map(|map| (mount, &map.map)));
         call.audit.detail(NOT_REVEALED);
         if plan.maps.is_empty() && plan.objections.is_empty() {
@@ -270,7 +292,7 @@ impl Submission<'_> {
         self.page.editor.warnings = sentences(&plan.notes);
         self.page.editor.review = Some(Review {
             undo: Some(undo_preview(code, &plan)),
-            broken: sentences(&plan.broken),
+            broken,
             takes_reason: true,
             ..Review::default()
         });
@@ -328,8 +350,22 @@ impl Submission<'_> {
 fn undo_preview(code: &str, plan: &Plan) -> UndoPreview {
     let mut rows = Vec::new();
     for map in &plan.maps {
+        let mut add = |key: &str, effect: String| {
+            rows.push(UndoRow { key: key.to_owned(), map: map.map.as_str().to_owned(), effect });
+        };
+        for edit in &map.layers {
+            let effect = match edit.kind {
+                LayerEditKind::Added => "is a layer again",
+                LayerEditKind::Removed => "is no longer a layer",
+                LayerEditKind::Moved => "gets its previous place among the layers",
+            };
+            add(edit.layer.as_str(), effect.to_owned());
+        }
         for change in &map.variables {
             let (key, effect) = match &change.kind {
+                ChangeKind::Changed if !map.layers.is_empty() => {
+                    (&change.name, "comes from its previous source".to_owned())
+                }
                 ChangeKind::Added => (&change.name, "comes back".to_owned()),
                 ChangeKind::Changed | ChangeKind::Written => {
                     (&change.name, "gets its previous value".to_owned())
@@ -337,7 +373,7 @@ fn undo_preview(code: &str, plan: &Plan) -> UndoPreview {
                 ChangeKind::Removed => (&change.name, "is removed".to_owned()),
                 ChangeKind::Renamed { from } => (from, format!("is named {} again", change.name)),
             };
-            rows.push(UndoRow { key: key.clone(), map: map.map.as_str().to_owned(), effect });
+            add(key, effect);
         }
     }
     UndoPreview { code: code.to_owned(), rows, objections: sentences(&plan.objections) }

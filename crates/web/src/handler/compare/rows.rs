@@ -1,9 +1,10 @@
-//! Compares the decrypted values of one secret across the sides.
+//! Compares the values of a row across the sides: first the stored ones, and then those that programs get.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_crypto::SecretPayload;
 
+use super::layers::Inheritance;
 use crate::payload::{StoredValue, values};
 use crate::view::{Cell, ComparisonRow, Place};
 
@@ -66,6 +67,67 @@ pub(super) fn compare(
     keys.into_iter().map(key_row).collect()
 }
 
+/// Clears the cells that lack a map but inherit one of that name, so that the row is split into its keys.
+pub(super) fn mark_inherited_map(row: &mut ComparisonRow, inheritance: &Inheritance) {
+    for (side, cell) in row.cells.iter_mut().enumerate() {
+        if cell.is_missing() && inheritance.inherits_secret(side, &row.name) {
+            *cell = Cell::Unset { may_set: false };
+        }
+    }
+}
+
+/// Reclassifies the missing cells that inherit a value or are not expected to have one, and compares the row again.
+pub(super) fn resolve(row: &mut ComparisonRow, inheritance: &Inheritance) {
+    let first = row.place(&0);
+    for (side, cell) in row.cells.iter_mut().enumerate() {
+        let (copy_from, may_set) = match *cell {
+            Cell::Missing { copy_from, may_set } => (copy_from, may_set),
+            Cell::Unset { may_set } => (None, may_set),
+            _ => continue,
+        };
+        *cell = match inheritance.namesake(&first.on(side)).map(|it| (it.layer, it.overrides)) {
+            Some((Some(layer), _)) => Cell::Inherited { layer, value: 0 },
+            // `DB_HOST` overrides `db.host`, which is another row.
+            Some((None, true)) => Cell::Unset { may_set: false },
+            _ if inheritance.has_failed(side) => Cell::Unknown { may_set },
+            _ if inheritance.is_layer(side) => Cell::Unset { may_set },
+            _ => Cell::Missing { copy_from, may_set },
+        };
+    }
+    renumber(row, inheritance);
+}
+
+/// A cell that is no variable keeps the value that it was compared by, for which its number stands.
+#[derive(PartialEq)]
+enum Compared<'a> {
+    Value(&'a StoredValue),
+    Number(u8),
+}
+
+fn renumber(row: &mut ComparisonRow, inheritance: &Inheritance) {
+    let variables = Vec::from_iter(row.cells.iter().enumerate().map(|(side, cell)| match cell {
+        Cell::Value(_) => inheritance.own(&row.place(&side)),
+        Cell::Inherited { .. } => inheritance.inherited(&row.place(&side)),
+        _ => None,
+    }));
+    let cells = || row.cells.iter().zip(&variables);
+    let numbers = number_equal_values(cells().map(|pair| match pair {
+        (_, Some(variable)) => Some(Compared::Value(&variable.value)),
+        (cell @ Cell::Value(number), None) => {
+            let equal = cells().find_map(|(other, variable)| variable.filter(|_| other == cell));
+            Some(equal.map_or(Compared::Number(*number), |variable| Compared::Value(&variable.stored)))
+        }
+        (_, None) => None,
+    }));
+    for (cell, number) in row.cells.iter_mut().zip(numbers) {
+        if let (Cell::Value(value) | Cell::Inherited { value, .. }, Some(number)) = (cell, number) {
+            *value = number;
+        }
+    }
+    let empty = variables.iter().enumerate().filter(|(_, it)| it.is_some_and(|it| it.value.bytes.is_empty()));
+    row.empty.extend(empty.map(|(side, _)| side));
+}
+
 /// Returns the candidate that is closest to `side`, and the earlier of two.
 pub(super) fn nearest(side: usize, is_candidate: impl Iterator<Item = bool>) -> Option<usize> {
     let candidates =
@@ -107,7 +169,7 @@ mod tests {
         let cell = |cell: &Cell| match cell {
             Cell::Value(number) => char::from(b'0' + number),
             Cell::Missing { .. } | Cell::Unset { .. } | Cell::Inherited { .. } => '-',
-            Cell::NoAccess | Cell::NoValue => '?',
+            Cell::NoAccess | Cell::NoValue | Cell::Unknown { .. } | Cell::Lost => '?',
         };
         let text =
             |row: ComparisonRow| format!("{}:{}", row.key, row.cells.iter().map(cell).collect::<String>());

@@ -102,11 +102,6 @@ impl<'a> Stored<'a> {
         Ok(Stored(all))
     }
 
-    /// Takes the secret of `place` out, if it was decrypted.
-    pub(super) fn take(&mut self, place: &Place) -> Option<OpenedSecret> {
-        self.0.remove(&place.secret())?.opened
-    }
-
     pub(super) fn get(&self, place: &Place) -> Result<&StoredSecret<'a>, AppError> {
         self.0.get(&place.secret()).ok_or(NO_SUCH_SIDE)
     }

@@ -77,7 +77,7 @@ pub(super) fn conflict(
         author = ui.secrets.versions(&secret.name)?.pop().and_then(|listed| listed.metadata.author);
     }
     let author = author.as_ref().map_or("someone else", |author| display::actor(author.as_str())).to_owned();
-    Ok(Some(Conflict { current, author, value: None }))
+    Ok(Some(Conflict { current, author }))
 }
 
 /// Saves reviewed changes, and removes each from `changes` once it is saved. Copies come last, so that they take the new

@@ -26,6 +26,7 @@ pub(super) fn blank(frame: Frame, folder: &str, format: Format) -> Edit {
         frame,
         edited: None,
         may: EditPermissions { values: true, settings: true, versions_max: true },
+        project_address: None,
         problem: None,
         offers_restore: false,
         cautioned: String::new(),

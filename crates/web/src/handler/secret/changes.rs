@@ -57,7 +57,7 @@ pub(super) async fn delete(
     let is_confirmed = !form.text("confirmed").is_empty();
     if !is_confirmed && user.may(Operation::Describe, name) {
         let rotated = ui.secrets.rotated_with(&secret).await?;
-        let layer_warning = layer_warning::text(ui, user, name.as_str(), &[name], call).await?;
+        let layer_warning = layer_warning::text(ui, user, &[name], call).await;
         if !rotated.is_empty() || layer_warning.is_some() {
             return confirm_deletion(ui, user, &secret, &rotated, layer_warning, call);
         }

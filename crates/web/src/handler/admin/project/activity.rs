@@ -57,7 +57,7 @@ pub(super) fn add_records(
     request.ui.access_review.label_logins(actors.map(|actor| &mut actor.text))?;
     page.blocks.push(Block::Table(Table {
         title,
-        columns: &["Identity", "Action", "Resource", "Time, UTC", "Client IP"],
+        columns: &["Identity", "Action", "Resource", "Time", "Client IP"],
         rows,
         empty: if older.is_some() {
             "This part of the log has no records."

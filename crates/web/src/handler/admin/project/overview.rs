@@ -48,7 +48,7 @@ pub(super) async fn fill(
     if !rows.is_empty() {
         page.blocks.push(Block::Table(Table {
             title: "Deleted environments",
-            columns: &["Name", "Deleted, UTC", "Actions"],
+            columns: &["Name", "Deleted", "Actions"],
             rows,
             ..Table::default()
         }));

@@ -44,7 +44,7 @@ pub(super) async fn table(request: &Request<'_>, frame: &Frame) -> Result<Option
     };
     Ok((!grants.is_empty()).then(|| Table {
         title: "Temporary access",
-        columns: &["Name", "Access", "Time, UTC", "Given by", "Reason", "Actions"],
+        columns: &["Name", "Access", "Time", "Given by", "Reason", "Actions"],
         rows: grants.iter().map(row).collect(),
         ..Table::default()
     }))
@@ -104,7 +104,7 @@ pub(super) async fn show(request: &Request<'_>, call: &mut Call) -> HandlerResul
     let mut page = request.form_page(Tab::Access, format!("Temporary access of {}", listed.name), call);
     let facts = [
         ("Access", format!("{} {}", listed.level, listed.environment)),
-        ("Time, UTC", period(&page.frame, &listed)),
+        ("Time", period(&page.frame, &listed)),
         ("Given by", listed.grant.given_by.clone()),
         ("Reason", listed.grant.reason.clone()),
     ];

@@ -113,7 +113,7 @@ fn facts(frame: &Frame, request: &ListedRequest) -> Vec<(&'static str, Vec<Link>
     let text = |text: String| vec![Link::plain(text)];
     let line = |text: String| Link::plain(text).styled(LinkStyle::Line);
     let step = |step: &ListedStep| {
-        let at = step.at.map(|at| format!("{} UTC", frame.at(&at)));
+        let at = step.at.map(|at| frame.at(&at));
         let known = Vec::from_iter([step.by.clone()].into_iter().chain(at).filter(|part| !part.is_empty()));
         line(with_reason(known.join(", "), &step.reason))
     };
