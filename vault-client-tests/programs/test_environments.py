@@ -1,7 +1,8 @@
-"""An environment with a layer, a reference and a rotating login has the same variables for every client."""
+"""An environment with a layer, a reference and a rotating login has the same variables for every caller and client."""
 
 import json
 import os
+import re
 import subprocess
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -10,8 +11,9 @@ from urllib.parse import quote
 
 import hvac
 import pytest
+import requests
 
-from caller import Caller
+from caller import Caller, token_of
 from programs.installed import PREFIX, run, running
 from target import by_target
 
@@ -46,6 +48,38 @@ data "vault_kv_secret_v2" "environment" {
 }
 output "variables" { value = nonsensitive(data.vault_kv_secret_v2.environment.data) }
 """
+RESOURCES = """
+terraform {
+  required_providers {
+    vault = { source = "hashicorp/vault" }
+  }
+}
+variable "name" { type = string }
+variable "port" { type = string }
+variable "forms" { type = list(string) }
+provider "vault" {
+  skip_child_token = true
+  dynamic "headers" {
+    for_each = var.forms
+    content {
+      name  = "X-Vault-Layers"
+      value = headers.value
+    }
+  }
+}
+resource "vault_kv_secret_v2" "prod" {
+  mount     = "secret"
+  name      = "${var.name}/prod"
+  data_json = jsonencode({ PORT = var.port, LINK = "https://$${SMTP}" })
+}
+resource "vault_generic_secret" "qa" {
+  path      = "secret/${var.name}/qa"
+  data_json = jsonencode({ PORT = var.port, LINK = "https://$${SMTP}" })
+}
+"""
+NEEDS_PROJECTS = pytest.mark.skipif(
+    by_target(openbao=True, vault=False, because="OpenBao has no projects"), reason="needs projects"
+)
 
 
 @dataclass(frozen=True)
@@ -141,6 +175,25 @@ def through_external_secrets(client: Client) -> Variables:
     return dict(operator.get(f"{client.mount}/data/{client.name}").data()["data"])
 
 
+def through_web_ui(client: Client) -> Variables:
+    """Downloads the export, with the requests of a browser without scripts."""
+    cookies: dict[str, str] = {}
+
+    def submit(path: str, fields: dict[str, str]) -> requests.Response:
+        address = client.caller.address + path
+        page = requests.get(address, cookies=cookies, timeout=30)
+        cookies.update(page.cookies.get_dict())
+        hidden = dict(re.findall(r'name="(form_token|page_id)" value="([^"]*)"', page.text))
+        origin = {"Origin": client.caller.address}
+        return requests.post(address, hidden | fields, cookies=cookies, headers=origin, allow_redirects=False, timeout=30)
+
+    cookies.update(submit("/ui/sign-in", {"with": "token", "token": client.caller.token or ""}).cookies.get_dict())
+    export = submit(f"/ui/compare?project={client.project}", {"export": client.name, "download": "prod"})
+    assert export.status_code == requests.codes.ok, export.text
+    pairs = (line.split("=", 1) for line in export.text.splitlines())
+    return {name: value.strip("'") for name, value in pairs}
+
+
 WAYS = (
     through_run,
     through_env_export,
@@ -151,6 +204,7 @@ WAYS = (
     through_terraform,
     through_hvac,
     through_external_secrets,
+    through_web_ui,
 )
 
 
@@ -179,20 +233,49 @@ def create_project(admin: Client, login: str) -> None:
     admin.change("prod", "DATABASE_URL", "postgres://${PG_USERNAME}:${PG_PASSWORD}@db/shop")
 
 
-@pytest.mark.skipif(by_target(openbao=True, vault=False, because="OpenBao has no projects"), reason="needs projects")
-@pytest.mark.parametrize("has_read_token", [True, False])
-def test_every_client_gets_the_same_variables(
-    root: Caller, name: str, tmp_path: Path, until: Callable[[Callable[[], bool]], None], has_read_token: bool
+def log_in(admin: Client, rights: Variables) -> str:
+    """Returns the token of a person's login."""
+    name = admin.project
+    admin.caller.post(f"sys/auth/{name}", {"type": "userpass"}).expect_status(204)
+    admin.caller.post(f"auth/{name}/users/ada", {"password": FIRST_PASSWORD, **rights}).expect_status(204)
+    return token_of(admin.caller.post(f"auth/{name}/login/ada", {"password": FIRST_PASSWORD}))
+
+
+def token_with_policy(admin: Client, paths: list[str]) -> str:
+    policy = "".join(f'path "secret/data/{path}" {{ capabilities = ["read"] }}\n' for path in paths)
+    admin.caller.put(f"sys/policies/acl/{admin.project}", {"policy": policy}).expect_status(204)
+    return token_of(admin.caller.post("auth/token/create", {"policies": [admin.project]}))
+
+
+def token_for(admin: Client, kind: str) -> str:
+    name = admin.project
+    if kind == "admin":
+        return admin.caller.token or ""
+    if kind == "person":
+        return log_in(admin, {"token_roles": f"{name}-prod"})
+    if kind == "policy":
+        return token_with_policy(admin, [f"{name}/*", f"logins/{name}"])
+    admin.cli(f"token create web --in {name} --{kind} prod --expires-in 1h --out token")
+    return (admin.home / "token").read_text().strip()
+
+
+@NEEDS_PROJECTS
+@pytest.mark.parametrize("kind", ["read", "write", "policy", "person", "admin"])
+@pytest.mark.parametrize("paths", [("secret", "secrets"), ("sys/resolved/secret", "batch/resolved")])
+def test_every_caller_gets_the_same_variables_from_every_client(
+    root: Caller,
+    name: str,
+    tmp_path: Path,
+    until: Callable[[Callable[[], bool]], None],
+    kind: str,
+    paths: tuple[str, str],
 ) -> None:
-    """The environment's read token needs only a plain read. Anyone else names the resolved path."""
-    admin = Client(root, tmp_path, name, "sys/resolved/secret", "batch/resolved")
+    admin = Client(root, tmp_path, name, *paths)
     login = f"logins/{name}"
     create_project(admin, login)
-    level = "read" if has_read_token else "write"
-    admin.cli(f"token create web --in {name} --{level} prod --expires-in 1h --out token")
-    caller = root.with_token((tmp_path / "token").read_text().strip())
-    paths = ("secret", "secrets") if has_read_token else (admin.mount, admin.native_path)
-    client = Client(caller, tmp_path, name, *paths)
+    token = token_for(admin, kind)
+    (tmp_path / "token").write_text(token)
+    client = Client(root.with_token(token), tmp_path, name, *paths)
     template = AGENT_TEMPLATE.format(file="rendered", path=f"{client.mount}/data/{client.name}")
     (tmp_path / "agent.hcl").write_text(AGENT.format(address=root.address) + template)
     rendered = tmp_path / "rendered"
@@ -207,3 +290,38 @@ def test_every_client_gets_the_same_variables(
         check(expected("other.internal", FIRST_PASSWORD))
         rotation = admin.native.post(f"secrets/{login}/rotate")
         check(expected("other.internal", json.loads(rotation.body)["password"]))
+
+
+@NEEDS_PROJECTS
+def test_every_client_fails_without_the_right_to_a_layer(root: Caller, name: str, tmp_path: Path) -> None:
+    admin = Client(root, tmp_path, name, "secret", "secrets")
+    create_project(admin, f"logins/{name}")
+    token = token_with_policy(admin, [f"{name}/prod", f"logins/{name}"])
+    client = Client(root.with_token(token), tmp_path, name, "secret", "secrets")
+    for way in WAYS:
+        with pytest.raises((AssertionError, hvac.exceptions.Forbidden), match=f"{name}/base"):
+            way(client)
+
+
+@NEEDS_PROJECTS
+def test_terraform_manages_the_stored_form_only_with_the_header(root: Caller, name: str, tmp_path: Path) -> None:
+    admin = Client(root, tmp_path, name, "secret", "secrets")
+    create_project(admin, f"logins/{name}")
+    admin.cli(f"project create {name} -e qa --yes")
+    admin.cli(f"project layer {name} -e qa --add base --yes")
+    (tmp_path / "main.tf").write_text(RESOURCES)
+
+    def terraform(line: str, port: str, forms: str = '["stored"]') -> None:
+        variables = {"TF_VAR_name": name, "TF_VAR_port": port, "TF_VAR_forms": forms}
+        run(tmp_path, {**admin.settings, **variables, "CHECKPOINT_DISABLE": "1"}, "terraform", *line.split())
+
+    terraform(f"init -plugin-dir={PREFIX / 'plugins'}", "1")
+    for port in ("1", "2"):
+        terraform("apply -auto-approve", port)
+        terraform("plan -detailed-exitcode", port)
+    with pytest.raises(AssertionError, match="X-Vault-Layers"):
+        terraform("apply -auto-approve -no-color", "3", forms="[]")
+    admin.change("base", "SMTP", "other.internal")
+    for environment in ("prod", "qa"):
+        variables = root.get(f"secret/data/{name}/{environment}").data()["data"]
+        assert (variables["PORT"], variables["LINK"]) == ("2", "https://other.internal")

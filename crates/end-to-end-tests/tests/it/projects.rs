@@ -4,13 +4,17 @@ mod changes;
 mod resolved;
 mod undelete;
 mod upkeep;
+mod writes;
 
-use reqwest::Method;
+use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
 use crate::backup::{backup, restore};
 use crate::callers::{issue_token, token_with_permissions};
 use crate::vault::{ADMIN, Vault, expect};
+
+const STORED: (&str, &str) = ("x-vault-layers", "stored");
+const INSIST: (&str, &str) = ("x-allow-broken", "true");
 
 struct Caller<'a>(&'a Vault, String);
 
@@ -20,11 +24,28 @@ impl<'a> Caller<'a> {
     }
 
     /// `line` is a method and a path below `/v1/`, in which `@` stands for the projects.
-    async fn send(&self, line: &str, body: Value, status: u16) -> Value {
+    fn request(&self, headers: &[(&str, &str)], line: &str, body: &Value) -> RequestBuilder {
         let (method, path) = line.split_once(' ').unwrap();
         let path = format!("/v1/{}", path.replace('@', "admin/projects"));
-        let request = self.0.request(method.parse::<Method>().unwrap(), &path).bearer_auth(&self.1);
-        expect(if body.is_null() { request } else { request.json(&body) }, status).await
+        let mut request = self.0.request(method.parse::<Method>().unwrap(), &path).bearer_auth(&self.1);
+        if method == "PATCH" && !line.contains('@') {
+            request = request.header("content-type", "application/merge-patch+json");
+        }
+        request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+        if body.is_null() { request } else { request.json(body) }
+    }
+
+    async fn send(&self, line: &str, body: Value, status: u16) -> Value {
+        self.send_with(&[], line, body, status).await
+    }
+
+    async fn send_with(&self, headers: &[(&str, &str)], line: &str, body: Value, status: u16) -> Value {
+        expect(self.request(headers, line, &body), status).await
+    }
+
+    async fn stored(&self, map: &str) -> Value {
+        let line = format!("GET secret/data/{map}");
+        self.send_with(&[STORED], &line, Value::Null, 200).await["data"]["data"].take()
     }
 
     async fn get(&self, path: &str, status: u16) -> Value {

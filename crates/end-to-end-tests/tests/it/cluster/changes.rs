@@ -29,7 +29,8 @@ async fn start_shop() -> Cluster {
 
 async fn stored(cluster: &Cluster, node: u64, environment: &str) -> Value {
     let path = format!("/v1/secret/data/shop/{environment}?consistency=linearizable");
-    expect(cluster.admin(node, Method::GET, &path), 200).await["data"]["data"].take()
+    let request = cluster.admin(node, Method::GET, &path).header("x-vault-layers", "stored");
+    expect(request, 200).await["data"]["data"].take()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -51,6 +52,27 @@ async fn concurrent_changes_do_not_break_an_environment_together() {
     }
     let resolved = "/v1/sys/resolved/secret/data/shop/prod?consistency=linearizable";
     expect(cluster.admin(3, Method::GET, resolved), 200).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn concurrent_patches_do_not_break_an_environment_together() {
+    let cluster = start_shop().await;
+    let patch = async |node, environment: &str, name: String, value: Value| {
+        let request = cluster.admin(node, Method::PATCH, &format!("/v1/secret/data/shop/{environment}"));
+        let request = request.header("content-type", "application/merge-patch+json");
+        request.json(&json!({"data": {name: value}})).send().await.unwrap().status().as_u16()
+    };
+    for round in 0..8 {
+        let host = format!("HOST_{round}");
+        assert_eq!(patch(1, "base", host.clone(), "db".into()).await, 200);
+        let (removed, referred, unrelated) = tokio::join!(
+            patch(1, "base", host.clone(), Value::Null),
+            patch(2, "prod", format!("URL_{round}"), format!("${{{host}}}").into()),
+            patch(3, "prod", format!("OTHER_{round}"), "1".into()),
+        );
+        assert_eq!((removed.min(referred), removed.max(referred), unrelated), (200, 400, 200));
+    }
+    expect(cluster.admin(3, Method::GET, "/v1/secret/data/shop/prod?consistency=linearizable"), 200).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{Caller, assert_mentions};
+use super::{Caller, INSIST, STORED, assert_mentions};
 use crate::backup::{backup, restore_whole};
 use crate::callers::{issue_token, token_with_permissions};
 use crate::engines::audit_records;
@@ -28,7 +28,7 @@ fn whole(host: &str) -> Value {
 
 impl<'a> Caller<'a> {
     /// Creates `prod` with the layer `base` and references, in the mount at `mount`.
-    async fn shop_in(vault: &'a Vault, mount: &str) -> Caller<'a> {
+    pub(super) async fn shop_in(vault: &'a Vault, mount: &str) -> Caller<'a> {
         let admin = Caller::admin(vault);
         let project = format!("@/%2F{mount}%2Fshop");
         let environments = [("base", json!({"HOST": "one"})), ("prod", stored())]
@@ -42,7 +42,8 @@ impl<'a> Caller<'a> {
     }
 
     async fn put(&self, name: &str, data: Value) {
-        self.send(&format!("POST secret/data/{name}"), json!({"data": data}), 200).await;
+        self.send_with(&[STORED, INSIST], &format!("POST secret/data/{name}"), json!({"data": data}), 200)
+            .await;
     }
 
     async fn layer(&self, change: &str, layer: &str) {
@@ -50,7 +51,7 @@ impl<'a> Caller<'a> {
     }
 
     /// Reads a map through either API.
-    async fn variables(&self, path: &str) -> Value {
+    pub(super) async fn variables(&self, path: &str) -> Value {
         let read = self.get(path, 200).await;
         if read["request_id"].is_null() { read["data"].clone() } else { read["data"]["data"].clone() }
     }
@@ -61,12 +62,6 @@ impl<'a> Caller<'a> {
 
     async fn issue(&self, token: Value) -> Caller<'a> {
         Caller(self.0, issue_token(self.0, token).await)
-    }
-
-    /// Logs in, or creates a child token.
-    async fn obtain(&self, path: &str, body: Value) -> Caller<'a> {
-        let issued = self.send(&format!("POST {path}"), body, 200).await;
-        Caller(self.0, issued["auth"]["client_token"].as_str().unwrap().to_owned())
     }
 
     async fn policy(&self, name: &str, path: &str, capabilities: &[&str]) {
@@ -85,38 +80,41 @@ impl<'a> Caller<'a> {
 }
 
 #[tokio::test]
-async fn a_plain_read_is_resolved_only_for_a_token_issued_to_read() {
+async fn a_plain_read_is_resolved_for_every_caller() {
     let vault = Vault::start(&[]);
     let admin = Caller::shop_in(&vault, "secret").await;
     admin.policy("patches", PLAIN, &["read", "patch"]).await;
     admin.policy("reads", "secret/data/shop/*", &["read"]).await;
-    for (name, roles, policies, is_resolved) in [
-        ("reader", vec!["shop-prod-read"], vec![], true),
-        ("patcher", vec!["shop-prod-read"], vec!["patches"], true),
-        ("writer", vec!["shop-prod"], vec![], false),
-        ("both", vec!["shop-prod-read", "shop-prod"], vec![], false),
-        ("also-admin", vec!["shop-prod-read", "admin"], vec![], false),
-        ("by-policy", vec![], vec!["reads"], false),
+    for (name, roles, policies) in [
+        ("reader", vec!["shop-prod-read"], vec![]),
+        ("patcher", vec!["shop-prod-read"], vec!["patches"]),
+        ("writer", vec!["shop-prod"], vec![]),
+        ("also-admin", vec!["shop-prod-read", "admin"], vec![]),
+        ("by-policy", vec![], vec!["reads"]),
     ] {
         let caller = admin.issue(json!({"name": name, "roles": roles, "policies": policies})).await;
-        for path in [PLAIN, NATIVE_PLAIN] {
-            assert_eq!(
-                caller.variables(path).await,
-                if is_resolved { whole("one") } else { stored() },
-                "{name}"
-            );
-        }
-        for path in [RESOLVED, NATIVE_RESOLVED] {
+        for path in [PLAIN, NATIVE_PLAIN, RESOLVED, NATIVE_RESOLVED, "secret/data/shop/prod?version=-1"] {
             assert_eq!(caller.variables(path).await, whole("one"), "{name}");
         }
+        assert_eq!(caller.stored("shop/prod").await, stored(), "{name}");
     }
+    admin
+        .issue(json!({"name": "no-layer", "policies": ["patches"]}))
+        .await
+        .is_refused(403, "shop/base")
+        .await;
 
     let web = admin.holder("shop-prod-read").await;
     for path in [PLAIN, NATIVE_PLAIN] {
-        assert_eq!(web.variables(&format!("{path}?version=1")).await, stored());
-        let merging = vault.request(Method::GET, &format!("/v1/{path}")).header("x-vault-layers", "true");
-        assert_mentions(&expect(merging.bearer_auth(&web.1), 200).await, "${HOST}");
+        let first = format!("GET {path}?version=1");
+        assert_mentions(&web.send(&first, Value::Null, 400).await, "X-Vault-Layers: stored");
+        for value in ["stored", "false", "2"] {
+            assert_mentions(&web.send_with(&[(STORED.0, value)], &first, Value::Null, 200).await, "${HOST}");
+        }
     }
+    let outdated =
+        web.send_with(&[(STORED.0, "true")], &format!("GET {NATIVE_PLAIN}"), Value::Null, 409).await;
+    assert_mentions(&outdated, "this client cannot merge");
     assert_eq!(web.get("secrets/shop/prod?field=URL", 200).await["value"], whole("one")["URL"]);
     let keys = web.get("secret/subkeys/shop/prod", 200).await;
     assert_eq!(keys["data"]["subkeys"], json!({"HOST": null, "PASSWORD": null, "URL": null}));
@@ -129,44 +127,104 @@ async fn a_plain_read_is_resolved_only_for_a_token_issued_to_read() {
     assert_eq!(receiver.send("POST sys/wrapping/unwrap", json!({}), 200).await["data"]["data"], whole("one"));
 
     admin.put("shop/base", json!({"HOST": "one", "LINK": "${URL}"})).await;
-    let of_both =
-        admin.issue(json!({"name": "of-both", "roles": ["shop-prod-read", "shop-base-read"]})).await;
-    assert_eq!(of_both.variables("secrets/shop/base").await["LINK"], "${URL}");
-    assert_eq!(web.variables("secret/data/shop/base").await["LINK"], "${URL}");
+    assert_mentions(&web.get("secret/data/shop/base", 400).await, "no source defines URL");
+    assert_eq!(web.stored("shop/base").await["LINK"], "${URL}");
 }
 
 #[tokio::test]
-async fn an_environment_stays_resolved_when_it_becomes_a_layer() {
-    let vault = Vault::start(&[]);
-    let admin = Caller::shop_in(&vault, "secret").await;
-    admin.create("shop", &["canary"], 200).await;
-    admin.send("POST @/shop/layers", json!({"environments": ["canary"], "add": ["base", "prod"]}), 200).await;
-    let operator = json!({"name": "operator", "roles": ["shop-prod-read", "shop-canary-read"]});
-    assert_eq!(admin.issue(operator).await.variables(PLAIN).await, whole("one"));
+async fn a_reader_without_a_token_gets_all_of_it_too() {
+    let vault = Vault::start(&[("VAULT_READ_AUTH", "none")]);
+    Caller::shop_in(&vault, "secret").await;
+    let read = expect(vault.request(Method::GET, &format!("/v1/{NATIVE_PLAIN}")), 200).await;
+    assert_eq!(read["data"], whole("one"));
 }
 
 #[tokio::test]
-async fn a_person_gets_the_stored_map_but_can_issue_a_token_to_read() {
+async fn without_a_layer_the_content_decides() {
     let vault = Vault::start(&[]);
     let admin = Caller::shop_in(&vault, "secret").await;
-    admin.policy("creates", "auth/token/create*", &["update"]).await;
-    admin.send("POST sys/auth/staff", json!({"type": "userpass"}), 204).await;
-    let password = "chosen-by-ada";
-    let user =
-        json!({"password": password, "policies": "creates", "token_roles": "shop-base-read,shop-prod-read"});
-    admin.send("POST auth/staff/users/ada", user, 204).await;
-    let ada = admin.obtain("auth/staff/login/ada", json!({"password": password})).await;
-    let child = ada.obtain("auth/token/create", json!({})).await;
-    let web = ada.obtain("auth/token/create", json!({"roles": ["shop-prod-read"]})).await;
-    for path in [PLAIN, NATIVE_PLAIN] {
-        assert_eq!(ada.variables(path).await, stored());
-        assert_eq!(child.variables(path).await, stored());
-        assert_eq!(web.variables(path).await, whole("one"));
+    let base = "secret/data/shop/base";
+    assert_eq!(admin.get(base, 200).await["data"]["metadata"]["version"], 1);
+    admin.send(&format!("POST {base}"), json!({"data": {"HOST": "one", "TEXT": "$${HOST}"}}), 200).await;
+    assert_eq!(admin.variables(base).await["TEXT"], "${HOST}");
+    admin.send(&format!("POST {base}"), json!({"data": {"HOST": "one"}}), 400).await;
+
+    admin.create("wiki", &["dev"], 200).await;
+    for _ in 0..2 {
+        admin.send("POST secret/data/wiki/dev", json!({"data": {"KEY": "${literal}"}}), 200).await;
+        assert_eq!(admin.value("wiki/dev").await, "${literal}");
     }
 }
 
 #[tokio::test]
-async fn a_login_keeps_the_resolved_form_whatever_its_entity_may_do() {
+async fn an_overridden_spelling_keeps_its_key() {
+    let vault = Vault::start(&[]);
+    let admin = Caller::shop_in(&vault, "secret").await;
+    admin.put("shop/base", json!({"db-host": "inherited"})).await;
+    admin.put("shop/prod", json!({"DB_HOST": "own"})).await;
+    assert_eq!(admin.variables(PLAIN).await, json!({"db-host": "own", "DB_HOST": "own"}));
+}
+
+#[tokio::test]
+async fn one_response_has_all_sources() {
+    let vault = Vault::start(&[]);
+    let web = Caller::shop_in(&vault, "secret").await.holder("shop-prod-read").await;
+    let headers = [(STORED.0, "2"), ("x-vault-sources", "true")];
+    let sources = web.send_with(&headers, &format!("GET {NATIVE_PLAIN}"), Value::Null, 200).await;
+    assert_eq!([&sources[0]["name"], &sources[1]["name"]], ["shop/base", "shop/prod"]);
+    assert_eq!([&sources[0]["data"], &sources[1]["data"]], [&json!({"HOST": "one"}), &stored()]);
+}
+
+#[tokio::test]
+async fn metadata_has_the_stored_history_even_without_a_layer() {
+    let vault = Vault::start(&[]);
+    let admin = Caller::shop_in(&vault, "secret").await;
+    admin.put("shop/prod", stored()).await;
+    let version = admin.version().await.to_string();
+    let metadata = admin.get("secret/metadata/shop/prod", 200).await["data"].take();
+    let listed = BTreeSet::from_iter(metadata["versions"].as_object().unwrap().keys().map(String::as_str));
+    assert_eq!(listed, ["1", "2", &version].into());
+    admin
+        .send("POST secret/destroy/shop/prod", json!({"versions": [metadata["current_version"]]}), 400)
+        .await;
+
+    admin.send_with(&[INSIST], "DELETE secret/metadata/shop/base", Value::Null, 204).await;
+    let broken = admin.get("secret/metadata/shop/prod", 200).await["data"].take();
+    assert!(broken["versions"]["2"].is_object() && broken["current_version"] != metadata["current_version"]);
+}
+
+#[tokio::test]
+async fn the_resolved_path_lists_only_environments() {
+    let vault = Vault::start(&[]);
+    let admin = Caller::shop_in(&vault, "secret").await;
+    for name in ["shop/notes", "shop/qa/db", "other/db"] {
+        admin.put(name, json!({"KEY": "value"})).await;
+    }
+    admin.send("PUT @/shop", json!({"environments": [{"name": "qa"}]}), 200).await;
+    for (folder, keys) in [("", json!(["shop/"])), ("shop/", json!(["base", "prod", "qa"]))] {
+        let listed = admin.get(&format!("sys/resolved/secret/metadata/{folder}?list=true"), 200).await;
+        assert_eq!(listed["data"]["keys"], keys);
+    }
+    admin.get("sys/resolved/secret/metadata/other?list=true", 404).await;
+    admin.get("sys/resolved/secret/data/application", 404).await;
+    admin.holder("shop-prod-read").await.get("sys/resolved/secret/metadata/other?list=true", 403).await;
+}
+
+#[tokio::test]
+async fn a_layer_of_another_project_is_expanded_as_it_is_there() {
+    let vault = Vault::start(&[]);
+    let admin = Caller::shop_in(&vault, "secret").await;
+    admin.create("worker", &["prod"], 200).await;
+    admin.put("worker/prod", json!({"OWN": "${HOST}"})).await;
+    admin.send("POST @/shop/layers", json!({"environments": ["prod"], "share_with": ["worker"]}), 200).await;
+    admin.send("POST @/worker/layers", json!({"environments": ["prod"], "add": ["shop/prod"]}), 200).await;
+    let mut expected = whole("one");
+    expected["OWN"] = "${HOST}".into();
+    assert_eq!(admin.holder("worker-prod-read").await.variables("secret/data/worker/prod").await, expected);
+}
+
+#[tokio::test]
+async fn a_resolved_read_takes_one_use_of_the_token() {
     let vault = Vault::start(&[]);
     let admin = Caller::shop_in(&vault, "secret").await;
     admin.send("POST sys/auth/approle", json!({"type": "approle"}), 204).await;
@@ -184,14 +242,8 @@ async fn a_login_keeps_the_resolved_form_whatever_its_entity_may_do() {
         admin.send("POST auth/approle/login", json!({"role_id": role_id, "secret_id": secret_id}), 200).await;
     let web = Caller(&vault, login["auth"]["client_token"].as_str().unwrap().to_owned());
     assert_eq!(web.variables(PLAIN).await, whole("one"));
-
-    admin.policy("writes", PLAIN, &["read", "update"]).await;
-    let entity = format!("POST identity/entity/id/{}", login["auth"]["entity_id"].as_str().unwrap());
-    admin.send(&entity, json!({"policies": ["writes"]}), 204).await;
     assert_eq!(web.variables(NATIVE_PLAIN).await, whole("one"));
-    admin.policy("everything", "*", &["read", "update", "sudo"]).await;
-    admin.send(&entity, json!({"policies": ["everything"]}), 204).await;
-    assert_eq!(web.variables(PLAIN).await, whole("one"));
+    assert_eq!(web.variables(RESOLVED).await, whole("one"));
     // Each read took one of its three uses.
     assert_mentions(&web.get(PLAIN, 403).await, "invalid token");
 }

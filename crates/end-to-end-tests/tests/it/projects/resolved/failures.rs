@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{NATIVE_RESOLVED, PLAIN, RESOLVED, stored, whole};
 use crate::emulator::Emulator;
 use crate::kms::kms_settings;
-use crate::projects::{Caller, assert_mentions};
+use crate::projects::{Caller, INSIST, assert_mentions};
 use crate::vault::Vault;
 
 #[tokio::test]
@@ -17,10 +17,12 @@ async fn a_lost_source_or_reference_fails_the_whole_read() {
     let web = admin.holder("shop-prod-read").await;
     for name in ["shop/base", "shop/prod"] {
         assert_eq!(web.variables(PLAIN).await, whole("one"));
-        admin.send(&format!("DELETE secret/data/{name}"), Value::Null, 204).await;
+        admin.send_with(&[INSIST], &format!("DELETE secret/data/{name}"), Value::Null, 204).await;
         web.is_refused(400, name).await;
         admin.send(&format!("POST secret/undelete/{name}"), json!({"versions": [1]}), 204).await;
-        admin.send(&format!("DELETE secrets/{name}?recoverable=true"), Value::Null, 204).await;
+        admin
+            .send_with(&[INSIST], &format!("DELETE secrets/{name}?recoverable=true"), Value::Null, 204)
+            .await;
         web.is_refused(400, name).await;
         admin.send(&format!("POST secrets/{name}/undelete"), json!({}), 200).await;
     }
