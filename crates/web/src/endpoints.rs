@@ -15,8 +15,8 @@ use crate::handler::admin::{
     password, person, requests, setup, shares, usage, uses,
 };
 use crate::handler::{
-    access, audit, cli_login, compare, downloads, edit, folder, health, invitation, policy, reads, relocate,
-    role, secret, secrets, share, sign_in, single_sign_on, start, target, token,
+    access, audit, cli_login, downloads, edit, folder, health, invitation, policy, project_editor, reads,
+    relocate, role, secret, secrets, share, sign_in, single_sign_on, start, target, token,
 };
 
 /// An endpoint's method, path and pipeline settings.
@@ -93,8 +93,8 @@ endpoints! {
     PageDeleteFolder    POST "/ui/delete-folder/{name}/" 303 Applied    Token   SecretDelete        folder::delete,
     PageTarget          GET  "/ui/target/{name}"       200 Applied      Token   SecretVersions      target::show,
     PageTargetDo        POST "/ui/target/{name}"       303 Applied      Token   SecretUpdate        target::submit,
-    PageCompare         GET  "/ui/compare"             200 Applied      Token   SecretList          compare::show,
-    PageCompareDo       POST "/ui/compare"             303 Applied      Token   SecretPatch         compare::submit,
+    PageCompare         GET  "/ui/compare"             200 Applied      Token   SecretList          project_editor::show,
+    PageCompareDo       POST "/ui/compare"             303 Applied      Token   SecretPatch         project_editor::submit,
     PageNewProject      GET  "/ui/new-project"         200 Applied      Token   ProjectRead         lifecycle::new,
     PageCreateProject   POST "/ui/new-project"         303 Applied      Token   ProjectWrite        lifecycle::create,
     PageProject         GET  "/ui/project"             200 Applied      Token   ProjectRead         project::show,

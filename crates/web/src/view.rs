@@ -7,7 +7,6 @@ mod admin;
 mod attention;
 mod audit;
 mod cli_login;
-mod compare;
 mod difference;
 mod draft;
 mod edit;
@@ -22,6 +21,7 @@ mod invitation;
 mod key_panel;
 mod parts;
 pub(crate) mod periods;
+mod project_editor;
 mod relocate;
 mod review;
 mod role;
@@ -44,7 +44,6 @@ pub use admin::{
 pub use attention::{Alert, Attention, Findings, ProblemsPage, SilenceRow};
 pub use audit::{Audit, AuditFilter, AuditOutcome, AuditRecord, AuditResource, Integrity, Trail};
 pub use cli_login::ApproveLogin;
-pub use compare::{Cell, Compare, Comparison, ComparisonFilter, ComparisonRow, FoundKeys, Project};
 pub use difference::{Change, Difference, DifferenceRow};
 pub use draft::{Draft, Editor, Expansion, Export, Intent, Place};
 pub use edit::{
@@ -60,6 +59,7 @@ pub use health::{Health, KmsStatus, Lockout, Node, NodeState, RecoveryKey, Rewra
 pub use history::{History, KeyEvent, PastChange};
 pub use invitation::{ChoosePassword, Invitation};
 pub use key_panel::KeyPanel;
+pub use project_editor::{Cell, Compare, Comparison, ComparisonFilter, ComparisonRow, FoundKeys, Project};
 pub use relocate::{Relocate, Relocation};
 pub use review::{Conflict, Review, Reviewed, UndoPreview, UndoRow};
 pub use role::{Grants, Holders, Role, Rule};

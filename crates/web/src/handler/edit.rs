@@ -1,4 +1,4 @@
-//! Creating and editing a secret. The variables of a project are edited in `compare`, and only their settings here.
+//! Creating and editing a secret. The variables of a project are edited in `project_editor`, and only their settings here.
 
 mod buttons;
 mod caution;

@@ -18,8 +18,8 @@ use hyperion_vault_crypto::SecretPayload;
 use hyperion_vault_pipeline::Call;
 use hyperion_vault_pipeline::query::parse_number;
 
-use super::compare::unrecorded;
 use super::export::{self, File};
+use super::project_editor::unrecorded;
 use super::secret_name;
 use crate::display;
 use crate::failure::{HandlerError, HandlerResult, Problem};

@@ -13,7 +13,7 @@ use hyperion_vault_projects::variables::{self, BrokenEnvironment, ChangeFailure,
 use super::pairs;
 use super::save::{SaveError, input_text};
 use crate::frontend::WebUi;
-use crate::handler::compare::unrecorded;
+use crate::handler::project_editor::unrecorded;
 use crate::payload::entries;
 use crate::session::User;
 use crate::view::{Edit, Format};

@@ -24,7 +24,7 @@ use crate::{display, filters};
 /// `rename` takes the fields `panel`, `new_name` and `also_in`. Only `save` and `insist` write: the drafts, or the undo that
 /// the field `undoing` names. A form with the field `export` downloads or copies the environment at that path.
 #[derive(Template)]
-#[template(path = "compare.html")]
+#[template(path = "project_editor.html")]
 pub struct Compare {
     pub frame: Frame,
     /// The folder whose environments are compared, or empty.
