@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::step::Step;
 
 /// The commit of the newest recording in `crates/cli/tests/released`.
-pub(super) const LATEST_RELEASE: &str = "0f581a3";
+pub(super) const LATEST_RELEASE: &str = "fc2dc0e";
 
 /// Gives the current tests the release's executable.
 pub(super) const VARIABLE: &str = "VAULT_RELEASED_BINARY";
