@@ -98,6 +98,7 @@ async fn pages_under_secrets_give_the_whole_environment() {
     let code = admin.html.split_once("/ui/once#").unwrap().1.split_once('<').unwrap().0.to_owned();
     admin.send(&format!("POST /ui/once code={code}")).await;
     admin.shows(">eu-west<").shows(">pg://dev-host/db<");
+    admin.open("/ui/compare?left=shop&right=shop").await.shows("compared as they are stored");
 
     let token = token_with_permissions(&vault, "partial", &[("read", "shop/dev")]).await;
     let mut partial = Tab::new(&vault, &token).await;

@@ -92,6 +92,15 @@ impl WebUi {
             return Ok(None);
         }
         page.editor.notes.extend(reasons);
+        for folder in sides.all.iter().filter_map(|side| side.secret("").ok()) {
+            if self.has_project(&folder)? {
+                page.editor.warnings.push(format!(
+                    "The environments in {} are compared as they are stored, without inherited variables or expanded \
+                     references. Their project’s page shows what programs get.",
+                    folder.as_str()
+                ));
+            }
+        }
         if call.method == Method::GET {
             for at in sides.lost.drain(..).rev() {
                 sides.all.remove(at);
