@@ -67,7 +67,7 @@ impl<'a> Shop<'a> {
     }
 
     async fn stored(&self, environment: &str) -> Value {
-        self.0.get(&format!("secret/data/shop/{environment}"), 200).await["data"]["data"].take()
+        self.0.stored(&format!("shop/{environment}")).await
     }
 
     async fn resolved(&self, environment: &str) -> Value {
