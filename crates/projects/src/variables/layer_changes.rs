@@ -230,7 +230,11 @@ impl Variables<'_> {
         if environments.is_empty() {
             return Ok(plan);
         }
-        for changed in recorded {
+        let is_restored = |changed: &ChangedLayers| {
+            let name = project.environment_with(changed.of).map(|environment| environment.name.as_str());
+            environments.iter().any(|restored| Some(restored.environment.as_str()) == name)
+        };
+        for changed in recorded.iter().filter(|changed| is_inherited(changed) || is_restored(changed)) {
             plan.maps.extend(Box::pin(self.plan_inverse(&view, first, &project, changed)).await?);
         }
         let id = projects.new_change_id();
@@ -283,8 +287,8 @@ fn restored_layers(
 ) -> Result<Vec<RestoredLayers>, AppError> {
     if recorded.iter().all(is_inherited) {
         return Err(AppError::Conflict(
-            "nothing was changed, because this change of layers came through a layer from another project; its owners \
-             can undo it there, or you can remove that layer with `project layer`"
+            "nothing was changed, because this change affected only layers that come with another layer; its owners can \
+             undo it there, or you can remove that layer with `project layer`"
                 .to_owned(),
         ));
     }

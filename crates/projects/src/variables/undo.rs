@@ -85,9 +85,7 @@ fn last_change(maps: &[ScopeMap]) -> Result<ChangeId, AppError> {
             "the last change came through the layer {name}, which other environments may inherit too; to undo it there"
         )
     } else if parts.iter().all(is_inherited) {
-        format!(
-            "the last change of {name} was one of the layers of a layer, which other environments may inherit too; to undo it there"
-        )
+        format!("the last change of {name} came through the layers of one of its layers; to undo it there")
     } else if matches!(part, Part::Version(version) if version.number == VersionNumber::FIRST) {
         format!("the last change created {name}, so its undo would remove every variable; to do that")
     } else if dropped_until.is_some_and(|time| header.at <= time) {

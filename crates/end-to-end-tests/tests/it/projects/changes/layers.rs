@@ -141,7 +141,7 @@ async fn a_layer_that_came_with_another_is_undone_where_it_was_added() {
     let listed = shop.history("map=worker/prod").await.remove(0);
     assert_eq!(lines(&listed), ["worker/prod added SMTP"]);
     let request = json!({"map": "worker/prod", "change": listed["id"]});
-    assert_mentions(&shop.0.send(UNDO, request, 409).await, "came through a layer from another project");
+    assert_mentions(&shop.0.send(UNDO, request, 409).await, "only layers that come with another layer");
     assert_mentions(&shop.undo("prod", &Value::Null, 409).await, listed["id"].as_str().unwrap());
     assert_eq!(shop.undo("base", &Value::Null, 200).await["undoes"], listed["id"]);
     for project in ["shop", "worker"] {
