@@ -44,3 +44,16 @@ def test_applies_plans_no_change_and_destroys(root: Caller, pki: Pki, tmp_path: 
     assert root.get("sys/auth").data().keys() == mounts
     assert root.get("secret/data/unmanaged").data()["data"] == {"key": "kept"}
     root.get("secret/metadata/tf/database").expect_missing()
+
+
+def test_plans_no_change_for_roles_and_kept_metadata(root: Caller, tmp_path: Path) -> None:
+    shutil.copy(Path(__file__).parent / "extensions/main.tf", tmp_path)
+    settings = {"CHECKPOINT_DISABLE": "1", "VAULT_ADDR": root.address, "VAULT_TOKEN": root.token or ""}
+    native = {"Authorization": f"Bearer {root.token}", "Content-Type": "application/json"}
+    assert root.with_token(None).sending(native).post("roles", {"name": "tf-reader"}).status == 201
+    root.post("secret/metadata/tf/dated", {"custom_metadata": {"vendor_expires": "2999-01-01"}})
+    run(tmp_path, settings, "terraform", "init", f"-plugin-dir={PREFIX / 'plugins'}")
+    run(tmp_path, settings, "terraform", "apply", "-auto-approve")
+    run(tmp_path, settings, "terraform", "plan", "-detailed-exitcode")
+    assert root.get("secret/metadata/tf/dated").data()["kept_metadata"] == {"vendor_expires": "2999-01-01"}
+    run(tmp_path, settings, "terraform", "destroy", "-auto-approve")
