@@ -66,7 +66,7 @@ scenarios! {
     work::missed_deadlines => RotationFailing | RotationOverdue | RevocationOverdue | BackupOverdue | TokenExpiring
         | TimeAhead;
     kit::changed_networks => KitUnknown | KitOutdated;
-    environments::removed_variable => EnvironmentBroken;
+    environments::deleted_layer => EnvironmentBroken;
     tokens::forgotten_tokens => TokenExpired;
     outside::stale_password => CredentialUnverified | CredentialRejected | ConnectionFailing;
     #[ignore = "long: cargo xtask soak problems"]
