@@ -3,7 +3,7 @@
 //! These refer to a role by name, even if no such role exists. A project that created a role of that name would give
 //! them access by accident, so a change looks here before it chooses a name. It also uses the holders in its warnings.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Arguments;
 use std::sync::OnceLock;
 
@@ -13,9 +13,10 @@ use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::grants::GrantVerifier;
 use hyperion_vault_app::state::holders::{self, Holder, Order};
 use hyperion_vault_app::state::replica::Replica;
-use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName, SettingKind};
+use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind};
 use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::state::sealed::AsStored;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::token_index::TokenGroups;
@@ -26,8 +27,30 @@ const NAMED_MAX: usize = 8;
 #[derive(Default)]
 pub(super) struct Holders {
     by_role: BTreeMap<RoleName, RoleHolders>,
+    /// See [`Holders::grants`]. It lacks those of service tokens.
+    configured_grants: BTreeSet<Vec<Grant>>,
     tokens: Option<ServiceTokens>,
     settings_revision: u64,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Grant {
+    Role(RoleName),
+    Policy(PolicyName),
+}
+
+fn grants_of(roles: &[RoleName], policies: &PolicyNames) -> Vec<Grant> {
+    roles.iter().cloned().map(Grant::Role).chain(policies.iter().cloned().map(Grant::Policy)).collect()
+}
+
+fn grants_of_setting(setting: &ClusterSetting) -> Vec<Grant> {
+    match setting {
+        ClusterSetting::Group(group) => grants_of(&group.roles, &group.policies),
+        ClusterSetting::UserMapping(user) => grants_of(&user.rights.roles, &user.rights.policies),
+        other => {
+            other.token_settings().map(|token| grants_of(&token.roles, &token.policies)).unwrap_or_default()
+        }
+    }
 }
 
 /// The service tokens. There can be many, so they are read only for the roles that a change asks about.
@@ -95,6 +118,7 @@ impl Holders {
             Holder::Identity(identity) => {
                 let kind = if identity.kind == IdentityKind::Group { "group" } else { "person" };
                 let roles = holders::referenced_roles(identity, now);
+                found.configured_grants.insert(grants_of(&roles, &identity.policies));
                 if roles.is_empty() {
                     return;
                 }
@@ -108,6 +132,7 @@ impl Holders {
                 }
             }
             Holder::Setting(row) => {
+                found.configured_grants.insert(grants_of_setting(&row.setting));
                 let kind = match row.setting.kind() {
                     SettingKind::User | SettingKind::UserMapping => "user",
                     SettingKind::Group => "group mapping",
@@ -120,6 +145,9 @@ impl Holders {
                 );
             }
             Holder::Token(token) => {
+                found
+                    .configured_grants
+                    .insert(grants_of(&token.permissions.roles, &token.permissions.policies));
                 found.add(&token.permissions.roles, token.created_at, format_args!("token {}", token.name))
             }
             Holder::ServiceToken(_) => {}
@@ -145,6 +173,20 @@ impl Holders {
         let Some(all) = tokens.by_role.get(role) else { return configured };
         let all = all.get_or_init(|| tokens.added_to(configured.cloned().unwrap_or_default(), role));
         (all.count > 0).then_some(all)
+    }
+
+    /// Returns each combination of roles and policies that a person, group, login role or live token has.
+    pub(super) fn grants(&self) -> BTreeSet<Vec<Grant>> {
+        let mut all = self.configured_grants.clone();
+        let Some(ServiceTokens { view, now, groups, .. }) = &self.tokens else { return all };
+        let rows = AsStored(&**view);
+        for group in groups.iter() {
+            let grants = grants_of(&group.profile.roles, &group.profile.policies);
+            if !all.contains(&grants) && group.tokens(&rows).flatten().any(|token| token.is_live(*now)) {
+                all.insert(grants);
+            }
+        }
+        all
     }
 
     pub(super) fn describe(&self, role: &RoleName) -> String {

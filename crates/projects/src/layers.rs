@@ -4,19 +4,25 @@
 //! `shop/prod`, the roles of `prod` can also read `base`. An environment of another project can be a layer only if that
 //! project shares it. So can a login, as `layers/logins.rs` describes.
 //!
-//! This file changes the project's record. `layers/follow.rs` then updates the roles and the other projects to match.
+//! This file changes the direct layers in the project's record. `layers/follow.rs` then updates the indirect layers, the roles
+//! and the other projects to match.
 
 mod checks;
+mod flat;
 mod follow;
 mod logins;
+mod readers;
 mod reads;
 mod roles;
+
+use std::fmt::Display;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::project::{
     ENVIRONMENT_LAYERS_MAX, ENVIRONMENT_SHARES_MAX, Environment, Layer, PROJECT_ENVIRONMENTS_MAX, Project,
+    ProjectId,
 };
 
 use super::plan::{Planner, parse_environment};
@@ -32,8 +38,6 @@ impl Planner<'_, '_> {
         let all = self.projects.all(self.view)?;
         let removed = change.remove.iter().map(|text| self.layer_path(&project, text));
         let removed = removed.collect::<Result<Vec<_>, _>>()?;
-        let is_login = |path: &&SecretName| project.environments_with_login(path).next().is_some();
-        let removed_logins = Vec::from_iter(removed.iter().filter(is_login));
         for name in &change.environments {
             let (_, path) = parse_environment(&project, name)?;
             let mut environment = find_environment(&project, name)?.clone();
@@ -45,17 +49,10 @@ impl Planner<'_, '_> {
                 };
                 self.add_layer(&mut environment, &path, layer)?;
             }
-            if !change.add.is_empty() {
-                self.reclaim_roles(&project, &mut environment, &all)?;
-                self.warn_about_nesting(&project, &environment, &path);
-            }
             self.share(&mut environment, &path, &all, change)?;
             if let Some(slot) = project.environments.iter_mut().find(|it| it.name == environment.name) {
                 *slot = environment;
             }
-        }
-        for path in &removed_logins {
-            self.withdraw_unused(&mut project, &all, path)?;
         }
         Ok(project)
     }
@@ -106,14 +103,18 @@ impl Planner<'_, '_> {
     fn remove_layers(&mut self, environment: &mut Environment, path: &SecretName, removed: &[SecretName]) {
         let mut layers = environment.layers().to_vec();
         for removed in removed {
-            match layers.extract_if(.., |layer| layer.path == *removed).count() {
-                0 => self.warn(format!("{removed} is not a layer of {path}")),
-                _ => self.add_step("remove", format_args!("layer {removed} from {path}")),
+            match layers.extract_if(.., |layer| layer.path == *removed).last() {
+                None => self.warn(format!("{removed} is not a layer of {path}")),
+                Some(layer) if layer.is_indirect() => {}
+                Some(_) => self.add_step("remove", format_args!("layer {removed} from {path}")),
             }
         }
+        // An indirect layer is below the one that has it, so those at the top have just lost it.
+        while layers.pop_if(|layer| layer.is_indirect()).is_some() {}
         environment.set_layers(layers);
     }
 
+    /// An indirect layer that is added becomes a direct one, and keeps its place.
     fn add_layer(
         &mut self,
         environment: &mut Environment,
@@ -128,7 +129,8 @@ impl Planner<'_, '_> {
             return Ok(());
         }
         let has_prefix = |other: &&Layer| other.prefix == layer.prefix && other.path != layer.path;
-        if let Some((prefix, other)) = layer.prefix.as_ref().zip(layers.iter().find(has_prefix)) {
+        if let Some((prefix, other)) = layer.prefix.as_ref().zip(environment.direct_layers().find(has_prefix))
+        {
             return Err(AppError::Conflict(format!(
                 "{path} already gets {prefix}_USERNAME and {prefix}_PASSWORD from {}; choose another prefix, or remove \
                  that layer in the same command",
@@ -140,31 +142,14 @@ impl Planner<'_, '_> {
             Some(lost) => *lost = layer,
             None => layers.push(layer),
         }
-        if layers.len() > ENVIRONMENT_LAYERS_MAX {
-            return Err(too_many_layers());
-        }
         environment.set_layers(layers);
         Ok(())
     }
 
-    pub(super) fn add_layer_step(&mut self, layer: &Layer, to: &SecretName) {
+    pub(super) fn add_layer_step(&mut self, layer: &Layer, to: impl Display) {
         let variables =
             layer.prefix.as_ref().map(|prefix| format!(", as {prefix}_USERNAME and {prefix}_PASSWORD"));
         self.add_step("add", format_args!("layer {} to {to}{}", layer.path, variables.unwrap_or_default()));
-    }
-
-    /// Warns if a layer has layers of its own, because those are not inherited. A layer from another project is not
-    /// examined, because this project's owners may not see its layers.
-    fn warn_about_nesting(&mut self, project: &Project, environment: &Environment, path: &SecretName) {
-        for layer in environment.layers().iter().filter(|layer| layer.prefix.is_none()) {
-            let nested = project.environment_at(&layer.path).map(Environment::layers).unwrap_or_default();
-            for missing in nested.iter().filter(|it| it.path != *path && !environment.layers().contains(it)) {
-                self.warn(format!(
-                    "{path} does not inherit {} through {}; add it as a layer too if it is needed",
-                    missing.path, layer.path
-                ));
-            }
-        }
     }
 
     fn share(
@@ -174,28 +159,34 @@ impl Planner<'_, '_> {
         all: &[Project],
         change: &LayersChange,
     ) -> Result<(), AppError> {
-        let mut receivers = environment.shared_with.take().unwrap_or_default();
         for name in &change.withdraw_from {
             let other = self.other_project(all, name)?;
-            if receivers.remove(&other.id) {
+            if environment.shared_with.as_mut().is_some_and(|receivers| receivers.remove(&other.id)) {
                 self.add_step("end", format_args!("the sharing of {path} with {}", other.folder));
             }
         }
+        environment.shared_with.take_if(|receivers| receivers.is_empty());
         for name in &change.share_with {
-            check_not_previews(environment, path)?;
             let other = self.other_project(all, name)?;
-            if receivers.insert(other.id) {
-                self.add_step("share", format_args!("{path} with {}", other.folder));
-                self.warn(format!(
-                    "the owners of a project with which {path} is shared can let anyone read it"
-                ));
-            }
+            self.share_environment(environment, path, other.id, &other.folder)?;
         }
-        if receivers.len() > ENVIRONMENT_SHARES_MAX {
-            return Err(too_many_shares());
-        }
-        environment.shared_with = (!receivers.is_empty()).then_some(receivers);
         Ok(())
+    }
+
+    fn share_environment(
+        &mut self,
+        environment: &mut Environment,
+        path: &SecretName,
+        receiver: ProjectId,
+        folder: &SecretName,
+    ) -> Result<(), AppError> {
+        check_not_previews(environment, path)?;
+        let receivers = environment.shared_with.get_or_insert_default();
+        if receivers.insert(receiver) {
+            self.add_step("share", format_args!("{path} with {folder}"));
+            self.warn(format!("the owners of a project with which {path} is shared can let anyone read it"));
+        }
+        if receivers.len() > ENVIRONMENT_SHARES_MAX { Err(too_many_shares()) } else { Ok(()) }
     }
 
     fn other_project<'p>(&self, all: &'p [Project], name: &str) -> Result<&'p Project, AppError> {
@@ -239,16 +230,14 @@ fn check_request(change: &LayersChange) -> Result<(), AppError> {
         return Err(AppError::Invalid(format!("prefixes has {text}, which is not among the layers to add")));
     }
     if change.add.len().max(change.remove.len()) > ENVIRONMENT_LAYERS_MAX {
-        return Err(too_many_layers());
+        return Err(AppError::Invalid(format!(
+            "an environment can have at most {ENVIRONMENT_LAYERS_MAX} layers"
+        )));
     }
     if change.share_with.len().max(change.withdraw_from.len()) > ENVIRONMENT_SHARES_MAX {
         return Err(too_many_shares());
     }
     Ok(())
-}
-
-fn too_many_layers() -> AppError {
-    AppError::Invalid(format!("an environment can have at most {ENVIRONMENT_LAYERS_MAX} layers"))
 }
 
 fn too_many_shares() -> AppError {

@@ -71,11 +71,7 @@ async fn list(client: &Client) -> Result<Vec<ProjectDetails>, ClientError> {
 async fn copy_layers(run: &Run<'_>, originals: &[ProjectDetails]) -> Step<()> {
     let copies = list(&run.destination.client).await.map_err(|error| stop(error, FOLDER))?;
     for part in [Part::Shares, Part::Layers] {
-        for original in originals {
-            if let Some(copy) = find(&copies, &path(&original.project)) {
-                layers::copy(run, part, original, copy).await?;
-            }
-        }
+        layers::copy(run, part, originals, &copies).await?;
     }
     for original in originals {
         if let Some(copy) = find(&copies, &path(&original.project)) {

@@ -9,6 +9,7 @@ use hyperion_vault_app::problem::date;
 use hyperion_vault_app::secrets::environments::can_be_undeleted;
 use hyperion_vault_app::secrets::resolved::layer_sources;
 use hyperion_vault_app::secrets::steps::SecretStep;
+use hyperion_vault_app::state::replica::request;
 use hyperion_vault_core::access_event::AccessEventKind;
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::identity::IdentityKind;
@@ -278,7 +279,7 @@ impl Planner<'_, '_> {
         let Some(first) = lost.first() else { return Ok(()) };
         let names = Vec::from_iter(lost.iter().map(SecretName::as_str)).join(", ");
         let loss = format!("the variables of layers that are deleted or no longer shared: {names}");
-        if allow_broken {
+        if allow_broken || request::insists() {
             self.warn(format!("{} loses {loss}", reach.own.path));
             return Ok(());
         }

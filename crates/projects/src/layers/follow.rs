@@ -45,36 +45,65 @@ impl Planner<'_, '_> {
         {
             return Ok(after);
         }
-        if let Some((before, after)) = before.zip(after.as_mut()) {
-            *after = self.relocate_layers(after, before, Some(after))?;
-            self.follow_logins(after, &logins)?;
+        let Some(own) = after.as_ref().or(before).map(|it| it.id) else { return Ok(after) };
+        // The other projects come first, in the order of `all_before`.
+        let others = || all_before.iter().filter(|other| other.id != own);
+        let mut all_after = Vec::from_iter(others().cloned().chain(after.clone()));
+        if let Some(source) = before {
+            let is_concerned =
+                |it: &&mut Project| it.id == own || refers_to(it, source) || logins.concerns(it);
+            for project in all_after.iter_mut().filter(is_concerned) {
+                *project = self.relocate_layers(project, source, after.as_ref())?;
+                self.follow_logins(project, &logins)?;
+            }
         }
-        let others = || all_before.iter().filter(|other| before.is_none_or(|before| before.id != other.id));
-        let all_after = &Vec::from_iter(others().chain(&after).cloned());
-        let repaired = match change {
-            Change::Layers(change) if !change.add.is_empty() => change.environments.as_slice(),
-            _ => &[],
-        };
         let is_rename = matches!(change, Change::Rename { .. });
-        let own = Transition { before, after: after.as_ref(), all_before, all_after, repaired, is_rename };
-        self.update_roles(&own)?;
-        let Some(source) = before else { return Ok(after) };
-        for old in others().filter(|other| refers_to(other, source) || logins.concerns(other)) {
-            let mut new = self.relocate_layers(old, source, after.as_ref())?;
-            self.follow_logins(&mut new, &logins)?;
-            if new == *old && keeps_its_layers(old, all_before, all_after) {
-                continue;
+        if !is_rename {
+            self.flatten(all_before, &mut all_after, own, change)?;
+        }
+        let all_after = &all_after;
+        let repaired = repaired_by(change);
+        let after = all_after.iter().find(|it| it.id == own).cloned();
+        let after =
+            after.map(|project| self.with_reclaimed_roles(project, repaired, all_after)).transpose()?;
+        let transition =
+            Transition { before, after: after.as_ref(), all_before, all_after, repaired, is_rename };
+        self.update_roles(&transition)?;
+        let mut changed = BTreeSet::from([own]);
+        for (old, new) in others().zip(all_after) {
+            let is_inheriting = before.is_some_and(|source| refers_to(old, source));
+            if new != old || (is_inheriting && !keeps_its_layers(old, all_before, all_after)) {
+                self.update_roles(&Transition {
+                    before: Some(old),
+                    after: Some(new),
+                    repaired: &[],
+                    ..transition
+                })?;
             }
-            self.update_roles(&Transition { before: Some(old), after: Some(&new), repaired: &[], ..own })?;
-            if new != *old {
-                self.plan.commands.push(self.projects.put_command(self.view, &new)?);
-                self.plan.others.push(new);
+            if new != old {
+                changed.insert(new.id);
+                self.plan.commands.push(self.projects.put_command(self.view, new)?);
+                self.plan.others.push(new.clone());
             }
         }
+        self.check_readers(all_before, all_after, &changed, change)?;
         Ok(after)
     }
 
-    /// Gives each new copy of an environment the layers of its original.
+    fn with_reclaimed_roles(
+        &mut self,
+        project: Project,
+        names: &[String],
+        all: &[Project],
+    ) -> Result<Project, AppError> {
+        let mut environments = project.environments.clone();
+        for environment in environments.iter_mut().filter(|it| is_among(it, names)) {
+            self.reclaim_roles(&project, environment, all)?;
+        }
+        Ok(Project { environments, ..project })
+    }
+
+    /// Gives each new copy of an environment the direct layers of its original.
     fn copy_layers(
         &mut self,
         before: Option<&Project>,
@@ -93,7 +122,7 @@ impl Planner<'_, '_> {
             let Some((source, from)) = original.filter(|_| is_new) else { continue };
             let (_, path) = parse_environment(&project, name)?;
             let mut layers = Vec::new();
-            for layer in source.environment(from).map(Environment::layers).unwrap_or_default() {
+            for layer in source.environment(from).into_iter().flat_map(Environment::direct_layers) {
                 match copied_layer(layer, source, &project, put.names_only) {
                     Some(layer) => {
                         self.add_layer_step(&layer, &path);
@@ -133,7 +162,9 @@ impl Planner<'_, '_> {
                     Some(path) => layers.push(Layer { path, ..layer.clone() }),
                     None if is_own && old.is_some() => {
                         let (_, path) = parse_environment(project, environment.name.as_str())?;
-                        self.add_step("remove", format_args!("layer {} from {path}", layer.path));
+                        if !layer.is_indirect() {
+                            self.add_step("remove", format_args!("layer {} from {path}", layer.path));
+                        }
                         self.warn(format!("{path} loses the variables of {}", layer.path));
                     }
                     None => layers.push(layer.clone()),
@@ -224,7 +255,7 @@ impl Planner<'_, '_> {
         let kept = had.as_ref().filter(|had| had.own.path == has.own.path && !has.layers.is_empty());
         let former = kept.map(|had| self.former_roles(had)).transpose()?.unwrap_or_default();
         let had: Vec<Place> = had.map(|had| had.layers).unwrap_or_default();
-        let is_repaired = change.repaired.iter().any(|name| name == new.name.as_str());
+        let is_repaired = is_among(new, change.repaired);
         for layer in &has.layers {
             let is_added = !had.contains(layer);
             // A login in a folder that was a layer too has no rule of its own yet.
@@ -244,7 +275,7 @@ impl Planner<'_, '_> {
                 self.warn_about_previews(after, new, "gains read access to", layer);
             }
             match (is_repaired, is_added) {
-                (true, true) => self.warn_about_layer(after, change.all_after, &has.own, layer)?,
+                (true, true) => self.warn_about_writers(after, layer),
                 (true, false) if is_given => {
                     self.add_step(
                         "restore",
@@ -258,7 +289,23 @@ impl Planner<'_, '_> {
     }
 }
 
-fn reach(project: &Project, environment: &Environment, all: &[Project]) -> Result<Reach, AppError> {
+/// Returns the environments to which the change adds layers. Whatever they or their roles lack is added too.
+pub(super) fn repaired_by(change: &Change) -> &[String] {
+    match change {
+        Change::Layers(change) if !change.add.is_empty() => &change.environments,
+        _ => &[],
+    }
+}
+
+pub(super) fn is_among(environment: &Environment, names: &[String]) -> bool {
+    names.iter().any(|name| name == environment.name.as_str())
+}
+
+pub(super) fn reach(
+    project: &Project,
+    environment: &Environment,
+    all: &[Project],
+) -> Result<Reach, AppError> {
     project.reach(environment, all).map_err(AppError::internal)
 }
 

@@ -124,7 +124,7 @@ impl Planner<'_, '_> {
             || secrets::get(&**self.view, path)?.is_some_and(|it| it.format == SecretFormat::UserPass))
     }
 
-    fn controls(&self, all: &[Project], path: &SecretName) -> Result<bool, AppError> {
+    pub(super) fn controls(&self, all: &[Project], path: &SecretName) -> Result<bool, AppError> {
         let caller = self.permit.caller();
         let Some(project) = all.iter().find(|project| project.contains(path)) else {
             return Ok(self.permit.is_admin());
@@ -133,7 +133,7 @@ impl Planner<'_, '_> {
         Ok(caller.authorize_project(&project.folder, Some(project), &identities).is_ok())
     }
 
-    fn login_to_share(&self, all: &[Project], path: &SecretName) -> Result<Secret, AppError> {
+    pub(super) fn login_to_share(&self, all: &[Project], path: &SecretName) -> Result<Secret, AppError> {
         let now = self.projects.replica.now(self.view)?;
         let Some(secret) = secrets::get(&**self.view, path)?.filter(|secret| secret.is_readable(now)) else {
             return Err(AppError::missing(format!("there is no login {path}; {HOW_TO_CREATE}")));
@@ -152,7 +152,7 @@ impl Planner<'_, '_> {
         Ok(secret)
     }
 
-    fn share_login(&mut self, receiver: &mut Project, secret: &Secret) -> Result<(), AppError> {
+    pub(super) fn share_login(&mut self, receiver: &mut Project, secret: &Secret) -> Result<(), AppError> {
         self.add_to_digest(secret.id);
         if receiver.login_at(&secret.name).is_some_and(|login| login.is(secret)) {
             return Ok(());
@@ -186,7 +186,7 @@ impl Planner<'_, '_> {
         receiver.set_logins(logins);
     }
 
-    fn full_path(&self, path: &SecretName) -> FullPath {
+    pub(super) fn full_path(&self, path: &SecretName) -> FullPath {
         FullPath::of(self.mount().path(), path.as_str())
     }
 }

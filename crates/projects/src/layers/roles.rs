@@ -2,16 +2,13 @@
 //! The roles' other rules stay as they are.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::state::scan::scan_table;
 use hyperion_vault_core::limits::ROLE_RULES_MAX;
-use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::RoleName;
-use hyperion_vault_core::policy::{Acl, Action, Operation, Policy, Rule};
+use hyperion_vault_core::policy::{Action, Rule};
 use hyperion_vault_core::project::{AccessLevel, Environment, Place, Project};
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::DeleteRole;
-use hyperion_vault_core::state::table::policies::StoredPolicy;
-use hyperion_vault_core::state::table::{role_tokens, roles};
+use hyperion_vault_core::state::table::role_tokens;
 
 use crate::plan::Planner;
 use crate::roles::invalid_rule;
@@ -83,52 +80,12 @@ impl Planner<'_, '_> {
         }
     }
 
-    /// Warns about the effects of a new layer: who can now affect the environment `own` by changing the layer, and
-    /// which roles and policies can read `own` but not the layer.
-    pub(super) fn warn_about_layer(
-        &mut self,
-        project: &Project,
-        all: &[Project],
-        own: &Place,
-        layer: &Place,
-    ) -> Result<(), AppError> {
-        if !self.is_reported {
-            return Ok(());
-        }
-        let mount = self.mount();
+    /// Says who can now affect an environment by changing its new layer.
+    pub(super) fn warn_about_writers(&mut self, project: &Project, layer: &Place) {
         let writers = project.environment_at(&layer.path).map(|source| &source.write_role);
         let writers = writers.filter(|role| self.holders.of(role).is_some());
         let named = writers.map(|role| format!(": {}", self.holders.describe(role))).unwrap_or_default();
         self.warn(format!("whoever can change {} also changes what inherits it{named}", layer.path));
-        let is_admin = self.permit.is_admin();
-        let describe = |kind: &str, name: String| {
-            if is_admin { format!("the {kind} {name}") } else { format!("an admin's {kind}") }
-        };
-        let mut left_out = Vec::new();
-        for role in roles::all(&**self.view)? {
-            let reads = |place: &Place| place.is_covered(mount, &role.rules, Action::Read);
-            let is_other = || all.iter().flat_map(Project::roles).all(|recorded| *recorded != role.name);
-            if reads(own) && !reads(layer) && is_other() && self.holders.of(&role.name).is_some() {
-                left_out.push(describe("role", role.name.to_string()));
-            }
-        }
-        let built_in = self.projects.mounts.as_served(Mount::default())?.version();
-        for stored in scan_table::<StoredPolicy>(&**self.view).small_pages() {
-            let stored = stored?;
-            let Ok(policy) = Policy::parse(&stored.text) else { continue };
-            let acl = Acl::of_policy_alone(&policy, built_in);
-            let reads = |place: &Place| acl.allows_in(mount, Operation::Read, &place.path);
-            left_out
-                .extend((reads(own) && !reads(layer)).then(|| describe("policy", stored.name.to_string())));
-        }
-        left_out.dedup();
-        for grant in left_out {
-            self.warn(format!(
-                "{grant} reads {} but not {}, so it is no longer enough to start a program",
-                own.path, layer.path
-            ));
-        }
-        Ok(())
     }
 
     /// Makes a [former role](crate::Projects::former_role) the environment's role again, now that the layers
@@ -167,7 +124,7 @@ impl Planner<'_, '_> {
     }
 
     /// Returns the rules that a role will have after the commands planned so far.
-    fn planned_rules(&self, name: &RoleName) -> Result<Vec<Rule>, AppError> {
+    pub(super) fn planned_rules(&self, name: &RoleName) -> Result<Vec<Rule>, AppError> {
         let stored = || Ok(self.projects.role(self.view, name)?.map(|role| role.rules).unwrap_or_default());
         let planned = self.plan.commands.iter().rev().find_map(|command| rules_set_by(command, name));
         planned.map_or_else(stored, |rules| Ok(rules.to_vec()))

@@ -41,7 +41,7 @@ pub(super) async fn step(client: &Client) {
                 layers(OTHER, "prod", "add", &format!("shop/{layer}")),
             ]
         }
-        6 => vec![(format!("POST {PROJECT}/undelete"), json!({"environment": name()}))],
+        6 => vec![(format!("POST {PROJECT}/undelete"), json!({"environment": name(), "allow_broken": true}))],
         7 => {
             let secret = json!({"name": LOGIN, "kind": "manual", "username": "web", "password": "first"});
             let add = |environment: &str| json!({"environments": [environment], "add": [LOGIN], "prefixes": {LOGIN: "PG"}});

@@ -53,6 +53,11 @@ impl<'a> Shop<'a> {
         self.ada.send(&format!("POST @/shop/{action}"), json!({"environment": environment}), status).await
     }
 
+    async fn insist_on_undelete(&self, environment: &str) -> Value {
+        let request = json!({"environment": environment, "allow_broken": true});
+        self.ada.send("POST @/shop/undelete", request, 200).await
+    }
+
     async fn add_layers(&self, layers: &[&str]) {
         self.ada.send("POST @/shop/layers", json!({"environments": ["prod"], "add": layers}), 200).await;
     }
@@ -183,7 +188,10 @@ async fn access_that_has_ended_since_does_not_return() {
     shop.share_common("withdraw_from").await;
     admin.send("POST @/shop/rename", json!({"environment": "base", "to": "shared"}), 200).await;
 
-    let warnings = shop.change("undelete", "prod", 200).await["warnings"].take();
+    let refused = shop.change("undelete", "prod", 400).await;
+    assert_eq!(refused["code"], "force_required");
+    assert_mentions(&refused, "no longer shared: platform/common; first ask the owners of platform/common");
+    let warnings = shop.insist_on_undelete("prod").await["warnings"].take();
     for text in ["staff/removed gets no access", "staff/offboarded gets no access", "platform/common"] {
         assert_mentions(&warnings, text);
     }
@@ -244,16 +252,37 @@ async fn layers_keep_their_precedence_in_whatever_order_they_return() {
         (["region", "prod", "base"], ["base", "prod", "region"]),
     ] {
         for name in deleted {
-            shop.change("delete", name, 200).await;
+            shop.ada
+                .send("POST @/shop/delete", json!({"environment": name, "allow_broken": true}), 200)
+                .await;
         }
         outlet.get("secret/data/shop/base", 403).await;
         for name in undeleted {
-            shop.change("undelete", name, 200).await;
+            shop.insist_on_undelete(name).await;
         }
         assert_eq!(shop.layers().await, json!(["shop/base", "shop/region"]), "{deleted:?} {undeleted:?}");
         assert_eq!(bob.value("shop/region").await, "region");
         assert_eq!(outlet.value("shop/base").await, "base");
     }
+}
+
+/// Regression test: it came back with a warning, and its programs started without the layer's variables.
+#[tokio::test]
+async fn an_environment_does_not_return_without_its_layers() {
+    let vault = start();
+    let shop = Shop::new(&vault).await;
+    shop.add_layers(&["base", "region"]).await;
+    shop.change("delete", "prod", 200).await;
+    shop.change("delete", "base", 200).await;
+    let refused = shop.change("undelete", "prod", 400).await;
+    assert_mentions(&refused, "first run `hyperion-vault env undelete --in shop base`");
+    shop.change("undelete", "base", 200).await;
+
+    expect_code(&run(&vault, &["secret", "delete", "shop/region", "--yes"]), 0, "");
+    expect_code(&run(&vault, &["env", "undelete", "prod", "--in", "shop"]), 1, "shop/region");
+    shop.admin.get("secret/data/shop/prod", 404).await;
+    expect_code(&run(&vault, &["env", "undelete", "prod", "--in", "shop", "--allow-broken"]), 0, "undeleted");
+    assert_eq!(shop.layers().await, json!(["shop/base", "shop/region"]));
 }
 
 #[tokio::test]

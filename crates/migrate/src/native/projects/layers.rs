@@ -1,10 +1,11 @@
-//! Copies what a project shares and what it inherits. A layer needs its share, so all shares come first.
+//! Copies what a project shares and what it inherits. A layer needs its share, so all shares come first. Only direct
+//! layers are copied and compared, because the destination derives the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_api::layers::{LayerInfo, LayersRequest, ProjectDetails};
 
-use super::{FOLDER, path};
+use super::{FOLDER, find, path};
 use crate::destination::stop;
 use crate::error::Step;
 use crate::journal::{Fingerprint, Item};
@@ -29,11 +30,8 @@ impl Part {
             Some(prefix) => format!("{} as {prefix}", layer.path),
             None => layer.path.clone(),
         };
-        details
-            .layers
-            .iter()
-            .map(|(name, layers)| (name.clone(), layers.iter().map(describe).collect()))
-            .collect()
+        let list = |name: &String| (name.clone(), direct_layers(details, name).map(describe).collect());
+        details.layers.keys().map(list).collect()
     }
 
     /// Replaces the list of one environment in a single change.
@@ -53,8 +51,7 @@ impl Part {
                     Some(_) => format!("/{mount}/{}", layer.path),
                     None => layer.path.clone(),
                 };
-                let [old, new] =
-                    [old, new].map(|project| project.layers.get(environment).into_iter().flatten());
+                let [old, new] = [old, new].map(|project| direct_layers(project, environment));
                 let prefixes = new.clone().filter_map(|it| Some((name(it), it.prefix.clone()?))).collect();
                 let [remove, add] = [old, new].map(|layers| layers.map(name).collect());
                 // A copy is faithful even if the original cannot start.
@@ -64,19 +61,76 @@ impl Part {
     }
 }
 
-/// `copy` is the project at the destination before either part was copied.
+/// `copies` are the projects at the destination before either part was copied.
 pub(super) async fn copy(
     run: &Run<'_>,
     part: Part,
-    original: &ProjectDetails,
-    copy: &ProjectDetails,
+    originals: &[ProjectDetails],
+    copies: &[ProjectDetails],
 ) -> Step<()> {
-    let wanted = part.of(original);
-    let found = part.of(copy);
-    for name in BTreeSet::from_iter(wanted.keys().chain(found.keys())) {
-        run.recover(copy_list(run, part, (original, copy, name), wanted.get(name), found.get(name)).await)?;
+    let mut lists = Vec::new();
+    for original in originals {
+        let Some(copy) = find(copies, &path(&original.project)) else { continue };
+        let wanted = part.of(original);
+        let found = part.of(copy);
+        for name in BTreeSet::from_iter(wanted.keys().chain(found.keys())) {
+            let wanted = wanted.get(name).cloned();
+            let found = found.get(name).cloned();
+            lists.push(List { original, copy, environment: name.clone(), wanted, found });
+        }
+    }
+    // An environment has more layers than each of its layers has, so this copies those first.
+    lists.sort_by_key(|list| all_layers(list.original, &list.environment).len());
+    for list in lists {
+        run.recover(copy_list(run, part, &list, originals).await)?;
     }
     Ok(())
+}
+
+/// The shares or layers of one environment.
+struct List<'p> {
+    original: &'p ProjectDetails,
+    copy: &'p ProjectDetails,
+    environment: String,
+    wanted: Option<Vec<String>>,
+    found: Option<Vec<String>>,
+}
+
+fn all_layers<'p>(project: &'p ProjectDetails, environment: &str) -> &'p [LayerInfo] {
+    project.layers.get(environment).map_or(&[], Vec::as_slice)
+}
+
+fn direct_layers<'p>(
+    project: &'p ProjectDetails,
+    environment: &str,
+) -> impl Iterator<Item = &'p LayerInfo> + Clone + use<'p> {
+    all_layers(project, environment).iter().filter(|layer| !layer.is_indirect)
+}
+
+/// Refuses layers that the destination could not copy as they are. It would complete a list that is not flat, and so give
+/// rights that the source does not give.
+fn check_layers(item: &Item, list: &List<'_>, originals: &[ProjectDetails]) -> Step<()> {
+    let layers = all_layers(list.original, &list.environment);
+    let mut nested = layers.iter().filter(|layer| layer.prefix.is_none()).filter_map(|layer| {
+        let (project, environment) = layer.path.rsplit_once('/')?;
+        Some(all_layers(find(originals, &format!("{}/{project}", list.original.project.mount))?, environment))
+    });
+    let is_listed =
+        |nested: &LayerInfo| layers.iter().any(|it| it.path == nested.path && it.prefix == nested.prefix);
+    let (problem, next_step) = if layers.iter().any(|layer| layer.is_lost) {
+        (
+            "These layers are not copied, because one of them is missing or no longer shared.",
+            "Remove it at the source and run again.",
+        )
+    } else if !nested.all(|nested| nested.iter().all(is_listed)) {
+        (
+            "These layers are not copied, because one of them has a layer that the environment lacks.",
+            "Add that one at the source with `hyperion-vault project layer`, and run again.",
+        )
+    } else {
+        return Ok(());
+    };
+    Err(Category::Failed.at(&item.path, problem, next_step).into())
 }
 
 /// Withdraws the logins that the source has withdrawn since an earlier run, and reports those that are only shared. The
@@ -121,26 +175,18 @@ fn uses(project: &ProjectDetails, login: &str) -> bool {
     project.layers.values().flatten().any(|layer| layer.path == login)
 }
 
-async fn copy_list(
-    run: &Run<'_>,
-    part: Part,
-    (original, copy, environment): (&ProjectDetails, &ProjectDetails, &str),
-    wanted: Option<&Vec<String>>,
-    found: Option<&Vec<String>>,
-) -> Step<()> {
+async fn copy_list(run: &Run<'_>, part: Part, list: &List<'_>, originals: &[ProjectDetails]) -> Step<()> {
+    let List { original, copy, environment, wanted, found } = list;
     let project = &original.project;
-    let (suffix, layers) = match part {
-        Part::Shares => ("shares", None),
-        Part::Layers => ("layers", original.layers.get(environment)),
+    let suffix = match part {
+        Part::Shares => "shares",
+        Part::Layers => "layers",
     };
     let item = Item::dependent(&format!("{FOLDER}{}/{environment}/{suffix}", path(project)));
     if wanted != found {
-        run.check_unchanged(&item, found.map(Fingerprint::of).as_ref())?;
-        if layers.into_iter().flatten().any(|layer| layer.is_lost) {
-            let problem = "These layers are not copied, because one of them is missing or no longer shared.";
-            return Err(Category::Failed
-                .at(&item.path, problem, "Remove it at the source and run again.")
-                .into());
+        run.check_unchanged(&item, found.as_ref().map(Fingerprint::of).as_ref())?;
+        if matches!(part, Part::Layers) {
+            check_layers(&item, list, originals)?;
         }
         if run.options.is_dry_run {
             return Ok(());
@@ -149,5 +195,5 @@ async fn copy_list(
         let written = run.destination.in_mount(&project.mount).change_layers(&project.name, &request).await;
         written.map_err(|error| stop(error, &item.path))?;
     }
-    run.record(&item, wanted.map(Fingerprint::of))
+    run.record(&item, wanted.as_ref().map(Fingerprint::of))
 }

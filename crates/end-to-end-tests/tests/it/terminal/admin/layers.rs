@@ -1,5 +1,6 @@
 //! Layers that a project records, as its owner manages them.
 
+mod flat;
 mod logins;
 mod references;
 mod sharing;
@@ -153,10 +154,10 @@ fn the_overview_and_warnings_account_for_policies() {
     admin.ok("write sys/leases/revoke-prefix/auth/userpass/login/bob sync=true");
     assert_eq!(access_of_bob(&ada, "shop"), ["dev read [an admin's policy]", "prod none []"]);
     admin.expect("project show shop", 0, "policy odd");
-    admin.expect("project layer shop -e dev --add base --dry-run", 0, "the policy odd reads");
+    admin.expect("project layer shop -e dev --add base --dry-run", 1, "the policy odd reads");
     ada.expect("project show shop", 0, "read (in effect: none)");
     ada.expect(
-        "project layer shop -e dev --add base --yes",
+        "project layer shop -e dev --add base --yes --allow-broken",
         0,
         "an admin's policy reads shop/dev but not shop/base",
     );

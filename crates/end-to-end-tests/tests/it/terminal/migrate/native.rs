@@ -210,3 +210,23 @@ async fn layers_and_shares_arrive_with_their_roles() {
     cli(&old, "project edit shop --expand false --mask true");
     copy_and_compare().await;
 }
+
+#[tokio::test]
+async fn indirect_layers_arrive_as_such() {
+    let old = start(&[
+        "project create app -e prod",
+        "project create shop -e base,extra,prod",
+        "project layer shop -e prod --add base --yes",
+        "project share shop -e prod --with app --yes",
+        "project layer app -e prod --add shop/prod --yes",
+    ]);
+    let new = start(&[]);
+    for change in ["--add extra", "--remove base", "--add base"] {
+        cli(&old, &format!("project layer shop -e prod {change} --yes"));
+        migrate((&old, ADMIN), &new, &[WITHOUT_LOGINS], 0);
+        for path in ["admin/projects/app", "admin/projects/shop", "roles/app-prod-read"] {
+            assert_eq!(without_ids(&new, path).await, without_ids(&old, path).await, "{path}");
+        }
+    }
+    assert_eq!(get(&new, "admin/projects/app").await["layers"]["prod"][1]["is_indirect"], true);
+}

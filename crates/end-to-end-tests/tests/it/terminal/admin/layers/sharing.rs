@@ -16,11 +16,10 @@ fn platform<'a>(admin: &Cli<'a>) -> Cli<'a> {
 }
 
 #[test]
-fn sharing_needs_consent_is_not_transitive_and_can_be_withdrawn() {
+fn sharing_needs_consent_and_can_be_withdrawn() {
     let vault = start();
     let [admin, ada, bob] = shop(&vault);
     let cy = platform(&admin);
-    cy.ok("project layer platform -e common --add private --yes");
     ada.expect(USE, 1, "no environment platform/common is shared with shop");
     ada.expect(SHARE, 4, "");
     cy.ok(SHARE);
@@ -34,10 +33,9 @@ fn sharing_needs_consent_is_not_transitive_and_can_be_withdrawn() {
 
     admin.ok("project create outlet -e prod");
     ada.ok("project share shop -e prod --with outlet --yes");
-    admin.ok("project layer outlet -e prod --add shop/prod --yes");
-    let outlet = token(&admin, "web --in outlet --read prod");
-    assert_eq!(outlet.ok("env get HOST --in outlet -e prod"), "real");
-    outlet.expect("secret get platform/common", 4, "");
+    admin.ok("project edit outlet --add-owner ada");
+    let pass_on = "project layer outlet -e prod --add shop/prod --yes";
+    ada.expect(pass_on, 1, "`hyperion-vault project share platform -e common --with outlet`");
     admin.expect("project create twin --from shop --yes", 0, "does not get the layer platform/common");
 
     let withdraw = "project share platform -e common --withdraw shop --yes";
