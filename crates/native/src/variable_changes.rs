@@ -1,5 +1,7 @@
 //! Handlers for changes of variables, their history and their undoing.
 
+use std::collections::BTreeSet;
+
 use axum::http::{HeaderValue, StatusCode};
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_api::variable_changes::{
@@ -117,7 +119,8 @@ fn parse_change(request: &ChangeRequest) -> Result<(Vec<Edit>, Options), AppErro
             "only a check without edits takes removals, and at most {EDITS_MAX}"
         )));
     }
-    if request.seen.keys().any(|map| request.edits.iter().all(|edit| edit.map != *map)) {
+    let maps = BTreeSet::from_iter(request.edits.iter().map(|edit| &edit.map));
+    if request.seen.keys().any(|map| !maps.contains(map)) {
         return Err(AppError::Invalid("seen must name its maps as the edits do".to_owned()));
     }
     let parse = |(index, edit): (usize, &VariableEdit)| {
@@ -178,7 +181,10 @@ fn parse_reason(text: Option<&str>) -> Result<Option<Reason>, AppError> {
 }
 
 fn project_file(provided: ProvidedSources) -> ProjectFile {
-    let ProvidedSources { variables, layers, expand_from, expand } = provided;
+    let ProvidedSources { variables, layers, mut expand_from, expand } = provided;
+    // A client names a secret once for each variable that it takes from it.
+    expand_from.sort_unstable();
+    expand_from.dedup();
     ProjectFile { variables, layers, expand_from, expands: expand }
 }
 

@@ -11,8 +11,10 @@ mod edits;
 mod former_names;
 mod history;
 mod layer_changes;
+mod limits;
 mod model;
 mod reached;
+mod rename;
 mod timeline;
 mod undo;
 mod versions;
@@ -37,6 +39,7 @@ use tokio::time::Instant;
 use self::commit::Committed;
 use self::draft::Draft;
 pub use self::history::HISTORY_PAGE_MAX;
+pub use self::limits::EDITS_MAX;
 pub use self::model::{
     ChangeFailure, ChangeKind, Edit, EditKind, HistoryPage, HistoryQuery, LayerEdit, LayerEditKind,
     ListedChange, ListedMap, MapPlan, Objection, ObjectionKind, Options, Plan, ProjectFile, Reached, Scope,
@@ -45,7 +48,6 @@ pub use self::model::{
 use self::undo::FoundChange;
 use crate::Projects;
 
-pub const EDITS_MAX: usize = 10_000;
 /// How long to plan again while other nodes change the same maps.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -85,9 +87,9 @@ impl<'a> Variables<'a> {
         audit: &mut AuditContext,
     ) -> Result<Plan, ChangeFailure> {
         describe(options, audit);
-        let Some(first) = edits.first().filter(|_| edits.len() <= EDITS_MAX) else {
-            return Err(AppError::Invalid(format!("a change needs 1 to {EDITS_MAX} edits")).into());
-        };
+        limits::check_edits(edits)?;
+        let first =
+            edits.first().ok_or_else(|| AppError::Invalid("a change needs at least one edit".to_owned()))?;
         let first = self.locate(caller, &first.map)?;
         first.name_in(audit);
         first.authorize_edit()?;
@@ -124,6 +126,7 @@ impl<'a> Variables<'a> {
         options: &Options,
         audit: &mut AuditContext,
     ) -> Result<Plan, ChangeFailure> {
+        limits::check_project_file(&options.file)?;
         let Projects { replica, secrets, .. } = self.projects;
         let project = self.project_of(&replica.view(), &first.name)?;
         let _lock = if options.is_dry_run {

@@ -1,7 +1,7 @@
 //! Expands references, within the sources that the caller named.
 
 use std::borrow::Cow;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::rc::Rc;
 
 use hyperion_vault_core::full_path::FullPath;
@@ -32,6 +32,11 @@ pub(super) fn with_problems<'a>(
         inputs: &merged.inputs,
         values: &merged.values,
         provided: provided.iter().copied().collect(),
+        provided_trees: provided
+            .iter()
+            .filter(|it| is_tree(it))
+            .map(|it| merged.inputs.full_path(it))
+            .collect(),
         secrets: None,
         done: HashMap::new(),
         chain: Vec::new(),
@@ -81,6 +86,17 @@ fn json_bytes(text: &[u8]) -> usize {
     text.iter().map(bytes_of).sum()
 }
 
+/// An unset shell variable must not allow a whole mount, or all of them.
+fn is_tree(name: &str) -> bool {
+    !matches!(name, "" | "/")
+}
+
+/// Returns each name for which [`is_in_tree`] holds.
+fn trees_of(path: &str) -> impl Iterator<Item = &str> {
+    let folders = path.match_indices('/').flat_map(|(end, _)| [path.get(..end), path.get(..=end)]);
+    folders.flatten().chain([path])
+}
+
 /// Whether `path` is `tree`, or is in the folder of that name.
 fn is_in_tree(path: &str, tree: &str) -> bool {
     path.strip_prefix(tree)
@@ -118,6 +134,8 @@ struct Expander<'e> {
     /// See [`Merged::apply_spellings`].
     spellings: Option<HashMap<Cow<'e, str>, Vec<usize>>>,
     provided: HashSet<&'e str>,
+    /// The same names, as full paths.
+    provided_trees: BTreeSet<String>,
     /// All secrets by full path, once a reference has named one.
     secrets: Option<HashMap<String, Secret<'e>>>,
     /// Each target is expanded once, even if that fails, so repeated references cannot take exponential time.
@@ -284,7 +302,7 @@ impl<'e> Expander<'e> {
         let path = self.inputs.full_path(&name);
         let target = Target::Secret { name: name.clone(), field: field.map(str::to_owned) };
         if !self.is_reachable(&path, field) {
-            let is_provided = self.provided.iter().any(|tree| self.is_in_allowed_tree(&path, tree));
+            let is_provided = trees_of(&path).any(|tree| self.provided_trees.contains(tree));
             return if is_provided { None } else { self.fail(Some(&target), Cause::Outside(name)) };
         }
         if self.secret_references.len() >= SECRET_REFERENCES_MAX && !self.secret_references.contains(&target)
@@ -335,9 +353,8 @@ impl<'e> Expander<'e> {
             })
     }
 
-    /// An unset shell variable must not allow a whole mount, or all of them.
     fn is_in_allowed_tree(&self, path: &str, tree: &str) -> bool {
-        !matches!(tree, "" | "/") && is_in_tree(path, &self.inputs.full_path(tree))
+        is_tree(tree) && is_in_tree(path, &self.inputs.full_path(tree))
     }
 
     fn secret_of<'t>(&'t self, target: &'t Target) -> &'t str {

@@ -32,6 +32,8 @@ pub(super) struct Draft<'a> {
     pub(super) versions: Versions<'a>,
     /// Everything that was decrypted. The change is planned again if any of it changes first.
     pub(super) basis: Basis,
+    /// See [`Draft::spend`].
+    pub(super) searched_bytes: usize,
     pub(super) plan: Plan,
 }
 
@@ -47,6 +49,8 @@ pub(super) struct DraftMap {
     /// The keys that the author set or removed, whether or not that changed them.
     pub(super) written: BTreeMap<String, ChangeKind>,
     pub(super) followed: BTreeSet<String>,
+    /// The keys that were checked for conflicts, each with the version that the author saw.
+    pub(super) judged: BTreeSet<(String, VersionNumber)>,
     pub(super) copied_from: BTreeSet<SecretName>,
     pub(super) has_restored: bool,
 }
@@ -75,11 +79,12 @@ impl<'a> Draft<'a> {
             maps: BTreeMap::new(),
             versions: Versions::new(&variables.projects.secrets, view),
             basis: Basis::default(),
+            searched_bytes: 0,
             plan: Plan::default(),
         })
     }
 
-    /// Decrypts a map that the caller may read or change.
+    /// Decrypts a map. This checks no permission.
     pub(super) async fn load(&mut self, at: &Located) -> Result<&mut DraftMap, AppError> {
         if !self.maps.contains_key(&at.name) {
             let stored = StoredMap::find(self.view, &at.name, self.now)?;
@@ -156,6 +161,7 @@ impl DraftMap {
             renames: Renames::new(),
             written: BTreeMap::new(),
             followed: BTreeSet::new(),
+            judged: BTreeSet::new(),
             copied_from: BTreeSet::new(),
             has_restored: false,
         }

@@ -4,27 +4,21 @@ use std::sync::Arc;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::VersionTag;
-use hyperion_vault_app::secrets::environment_check::Stack;
-use hyperion_vault_app::secrets::resolved::Form;
 use hyperion_vault_app::secrets::variable_map::{Value, VariableMap};
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::secret::VersionNumber;
-use hyperion_vault_core::variable_change::{ChangeId, RENAMES_MAX};
-use hyperion_vault_formats::keys::{RenameError, Renaming};
+use hyperion_vault_core::variable_change::ChangeId;
 use hyperion_vault_formats::limits::KEY_BYTES_MAX;
-use hyperion_vault_formats::variable_for_key;
 
 use super::draft::{Draft, DraftMap, variable_of};
+use super::limits::{OBJECTIONS_MAX, bytes_of};
 use super::versions::{StoredMap, previous, renames_of};
 use super::{ChangeKind, Edit, EditKind, Located, Objection, ObjectionKind};
 
-/// The most edits in one change that go through whole maps: renames, and restores without a name or a version.
-const COSTLY_EDITS_MAX: usize = 256;
-
 /// What became of one edit.
-enum Effect {
+pub(super) enum Effect {
     /// The keys that it changed. It may have changed none.
     Changed(Vec<String>),
     /// It moved a value, whatever that is by now.
@@ -44,20 +38,15 @@ impl EditKind {
             EditKind::Restore { name, .. } => name.as_deref().unwrap_or_default(),
         }
     }
-
-    fn is_costly(&self) -> bool {
-        use EditKind::{Rename, Restore};
-        matches!(self, Rename { .. } | Restore { name: None, .. } | Restore { version: None, .. })
-    }
 }
 
 impl Draft<'_> {
     pub(super) async fn apply(&mut self, caller: &Principal, edits: &[Edit]) -> Result<(), AppError> {
-        if edits.iter().filter(|edit| edit.kind.is_costly()).count() > COSTLY_EDITS_MAX {
-            let message = format!("a change can have at most {COSTLY_EDITS_MAX} renames and rollbacks");
-            return Err(AppError::Invalid(message));
-        }
         for (index, edit) in edits.iter().enumerate() {
+            if self.plan.objections.len() >= OBJECTIONS_MAX {
+                break;
+            }
+            tokio::task::coop::consume_budget().await;
             let at = self.variables.locate(caller, &edit.map)?;
             self.admit(&at, edit)?;
             let map = self.load(&at).await?;
@@ -166,8 +155,13 @@ impl Draft<'_> {
             Some(number) => self.versions.open(&stored, number).await?,
             None => None,
         };
-        let was_seen =
-            seen.as_ref().is_some_and(|seen| find(seen, &variable, self.options.has_exact_keys).is_some());
+        let mut was_seen = false;
+        if let (Effect::Missing, Some(seen)) = (&effect, &seen) {
+            if seen.get(&variable).is_none() {
+                self.spend(bytes_of(seen))?;
+            }
+            was_seen = find(seen, &variable, self.options.has_exact_keys).is_some();
+        }
         let keys = match effect {
             Effect::Invalid(message) => return Ok(vec![(variable, ObjectionKind::Invalid(message))]),
             // Comparing the variable would tell its history to someone who may not read it.
@@ -191,71 +185,14 @@ impl Draft<'_> {
         let Some(since) = outdated else { return Ok(Vec::new()) };
         let mut conflicts = Vec::new();
         for key in keys {
-            if seen.as_ref().is_none_or(|seen| seen.get(&key) != latest.get(&key)) {
+            if self.map(name)?.judged.insert((key.clone(), since))
+                && seen.as_ref().is_none_or(|seen| seen.get(&key) != latest.get(&key))
+            {
                 let conflict = self.conflict(name, &key, since).await?;
                 conflicts.push((key, conflict));
             }
         }
         Ok(conflicts)
-    }
-
-    async fn rename(&mut self, at: &Located, from: &str, to: &str) -> Result<Effect, AppError> {
-        let is_exact = self.options.has_exact_keys;
-        let has_map = |stack: &&Stack| stack.sources.iter().any(|source| source.contains(&at.name));
-        let expands =
-            self.options.file.expands || self.stacks.iter().filter(has_map).any(|stack| stack.expands());
-        let map = self.map(&at.name)?;
-        let Some(from) = map.keys_of(from, is_exact).into_iter().next() else { return Ok(Effect::Missing) };
-        if variable_for_key(to).is_none_or(|variable| variable != to) || to.len() > KEY_BYTES_MAX {
-            return Ok(Effect::Invalid(RenameError::InvalidName.to_string()));
-        }
-        if map.keys_of(to, false).iter().any(|key| *key != from || key == to) {
-            return Ok(Effect::Invalid(format!("{}: {}", at.name, RenameError::Taken(to.to_owned()))));
-        }
-        if map.renames.len() == RENAMES_MAX {
-            return Ok(Effect::Invalid(format!(
-                "a change can rename at most {RENAMES_MAX} variables of a map"
-            )));
-        }
-        map.rename(&from, to);
-        let renaming = Renaming { mount: at.caller.mount.path(), map: at.name.as_str(), from: &from, to };
-        // Otherwise, `${…}` is literal text.
-        if expands {
-            map.follow(&renaming, true)?;
-        }
-        self.follow_in_inheriting_maps(at, &renaming).await?;
-        Ok(Effect::Renamed)
-    }
-
-    /// A map that the author may not read and change keeps its references, and the check then finds them broken.
-    async fn follow_in_inheriting_maps(
-        &mut self,
-        at: &Located,
-        renaming: &Renaming<'_>,
-    ) -> Result<(), AppError> {
-        let expanded = self.stacks.iter().filter(|stack| stack.expands() || self.options.file.expands);
-        let later = expanded.map(|stack| {
-            let later = stack.sources.iter().skip_while(|source| source.path != at.name).skip(1);
-            Vec::from_iter(later.filter(|source| source.form == Form::Map).map(|source| at.at(&source.path)))
-        });
-        for maps in Vec::from_iter(later) {
-            let mut is_overridden = false;
-            for other in maps {
-                if !self.variables.may_read(&other.caller, &other.name) {
-                    break;
-                }
-                let may_change = other.authorize_edit().is_ok() && self.is_in_reach(&other.name)?;
-                let map = match self.load(&other).await {
-                    Err(AppError::Conflict(_) | AppError::Invalid(_)) => break,
-                    loaded => loaded?,
-                };
-                is_overridden |= !map.keys_of(renaming.from, false).is_empty();
-                if may_change {
-                    map.follow(renaming, !is_overridden)?;
-                }
-            }
-        }
-        Ok(())
     }
 
     async fn restore(
@@ -276,7 +213,9 @@ impl Draft<'_> {
         };
         let mut number = version.unwrap_or(previous(stored.secret.current));
         let earlier = loop {
-            match self.versions.open(&stored, number).await?.filter(|_| number > VersionNumber::NONE) {
+            let opened = self.versions.open(&stored, number).await?.filter(|_| number > VersionNumber::NONE);
+            self.spend(bytes_of(&latest) + opened.as_deref().map_or(0, bytes_of))?;
+            match opened {
                 Some(earlier) if version.is_none() && is_same(&earlier) => number = previous(number),
                 earlier => break earlier,
             }
@@ -327,6 +266,12 @@ impl Draft<'_> {
         earlier: &VariableMap,
     ) -> Result<Option<Effect>, AppError> {
         let is_exact = self.options.has_exact_keys;
+        let later = || stored.history.versions.iter().filter(|version| version.number >= number);
+        if later().any(|version| version.change.as_ref().is_some_and(|mark| !mark.renames.is_empty())) {
+            // Following a rename sorts the keys of two versions.
+            let bytes: u64 = later().map(|version| 4 * version.ciphertext_bytes).sum();
+            self.spend(usize::try_from(bytes).map_err(AppError::internal)?)?;
+        }
         let former = self.versions.former_name(stored, variable, number).await?;
         let former = former.and_then(|key| Some((earlier.get(&key)?.clone(), key)));
         let version = format!("version {} of {}", number.get(), stored.secret.name);
@@ -387,21 +332,5 @@ impl DraftMap {
         let mut keys = self.keys_of(name, is_exact);
         keys.retain(|key| self.put(key, None));
         if keys.is_empty() { Effect::Missing } else { Effect::Changed(keys) }
-    }
-
-    /// Rewrites the references that name the renamed key's map, and with `by_variable` those that name only the variable.
-    fn follow(&mut self, renaming: &Renaming<'_>, by_variable: bool) -> Result<(), AppError> {
-        let mut rewritten = Vec::new();
-        for (key, value) in self.after.iter() {
-            if let Some(text) = renaming.rewrite(&value.to_text(), by_variable) {
-                let value = if value.is_text() { Value::text(&text) } else { Value::json(&text)? };
-                rewritten.push((key.to_owned(), value));
-            }
-        }
-        for (key, value) in rewritten {
-            self.put(&key, Some(value));
-            self.followed.insert(key);
-        }
-        Ok(())
     }
 }

@@ -30,7 +30,7 @@ pub enum EditKind {
     Remove {
         name: String,
     },
-    /// Takes along the expiry date, and the references in this map and in those that inherit the variable.
+    /// Takes along the expiry date, and the references and overrides in every map of the project that needs them.
     Rename {
         from: String,
         to: String,

@@ -62,7 +62,8 @@ pub(super) struct UnsetArgs {
 
 /// Rename a variable.
 ///
-/// The references to it, its expiry date and your personal override follow. Refused if a reference cannot follow.
+/// Its expiry date, your personal override, and the references and overrides in the project follow. If a layer refers to it,
+/// it is renamed in every environment that inherits that layer. Refused if you may not change one of those.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault env mv -e dev,prod DB_HOST PG_HOST")]

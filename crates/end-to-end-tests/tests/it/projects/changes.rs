@@ -4,7 +4,9 @@ mod auditors;
 mod checks;
 mod going_back;
 mod layers;
+mod limits;
 mod property;
+mod renames;
 mod storage;
 
 use futures::future::join_all;

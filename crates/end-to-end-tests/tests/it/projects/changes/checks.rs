@@ -35,19 +35,6 @@ async fn only_a_newly_broken_reference_stops_a_change() {
 }
 
 #[tokio::test]
-async fn a_rename_does_not_bypass_an_override() {
-    let vault = start();
-    let shop = Shop::create(&vault).await;
-    shop.change(&[set("base", "DSN", "pg://${HOST}"), set("prod", "HOST", "live")], 200).await;
-    let edits = [rename("base", "HOST", "PG_HOST"), rename("prod", "HOST", "PG_HOST")];
-    for one in edits.chunks(1) {
-        assert_mentions(&shop.change(one, 400).await, "DSN would take");
-    }
-    shop.change(&edits, 200).await;
-    assert_eq!(shop.resolved("prod").await["DSN"], "pg://live");
-}
-
-#[tokio::test]
 async fn a_long_history_does_not_stop_a_check() {
     let vault = start();
     let shop = Shop::create(&vault).await;

@@ -69,7 +69,7 @@ fn printed_jobs_create_use_and_delete_their_previews() {
     ada.expect(
         "env mv KEY NAME --in shop -e preview --dry-run",
         0,
-        "KEY in shop/preview/pr-12 keeps its name",
+        "rename KEY to NAME in shop/preview/pr-12",
     );
     run(&github["run"], &github["env"], "closed", "deleted preview shop/preview/pr-12");
     ada.expect("env delete preview/fix-cart --in shop --yes", 0, "deleted preview");
