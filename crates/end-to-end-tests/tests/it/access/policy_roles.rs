@@ -59,7 +59,7 @@ async fn a_login_has_the_role_until_the_name_is_removed() {
     assert_eq!(status(&vault, &ada, SECRET).await, 200);
     let lookup = get_as(&vault, &ada, "auth/token/lookup-self").await;
     assert_eq!(lookup["data"]["policies"], json!(["default", "role/Reader"]));
-    expect_code(&run(&vault, &["access", "who-can", "shop/db"]), 0, "ada");
+    expect_code(&run(&vault, &["access", "who-can", "read", "shop/db"]), 0, "ada");
 
     expect_code(&run(&vault, &["user", "edit", "ada", "--remove-policy", "role/reader"]), 0, "");
     assert_eq!(status(&vault, &ada, SECRET).await, 403);

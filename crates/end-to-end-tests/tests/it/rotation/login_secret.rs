@@ -51,7 +51,7 @@ async fn rotation_works_after_its_folder_has_moved() {
 #[tokio::test]
 async fn references_follow_every_kind_of_move() {
     let vault = Vault::start(&[("VAULT_ROTATION_ENABLED", "false")]);
-    cli(&vault, "project create shop --env prod", 0, "");
+    cli(&vault, "project create shop -e prod", 0, "");
     create_login(&vault, "db/m").await;
     for (name, login) in [("db/a", "db/m"), ("db/self", "db/self"), ("db/z", "db/m"), ("other", "db/m")] {
         create_rotated(&vault, name, login).await;
