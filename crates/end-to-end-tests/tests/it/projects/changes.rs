@@ -227,7 +227,7 @@ async fn history_pages_through_layers_other_apis_and_destroyed_versions() {
     shop.change(&[set("dev", "KEY", "leaked")], 200).await;
     let third = shop.change(&[set("dev", "KEY", "third")], 200).await;
     shop.change(&[set("base", "PORT", "1")], 200).await;
-    shop.0.send("POST secret/data/shop/dev", json!({"data": {"KEY": "third", "SCRIPT": "1"}}), 200).await;
+    shop.0.send("PATCH secret/data/shop/dev", json!({"data": {"SCRIPT": "1"}}), 200).await;
     shop.0.send("POST secret/destroy/shop/dev", json!({"versions": [2]}), 204).await;
 
     let all = shop.history("map=shop/dev").await;

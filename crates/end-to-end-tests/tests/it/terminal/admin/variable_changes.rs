@@ -154,7 +154,7 @@ async fn the_api_keeps_types_and_rejects_malformed_edits() {
         json!([added("NONE", Value::Null), added("PORT", json!(5432))])
     );
     for (body, words) in [
-        (json!({"edits": []}), "1 to"),
+        (json!({"edits": []}), "at least one edit"),
         (json!({"edits": [{"map": "shop/dev", "op": "set", "name": "A"}]}), "edits[0]: set takes"),
         (json!({"edits": [{"map": "shop/dev", "op": "zq"}]}), "expected one of"),
         (json!({"edits": [set("A", json!("zq"))], "seen": {"shop/prod": "1"}}), "seen must"),
