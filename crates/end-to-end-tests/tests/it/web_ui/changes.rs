@@ -70,7 +70,8 @@ async fn rename_in_two_environments_has_one_undo() {
     bob.lacks(UNDO);
 
     history(&mut ada, EDITOR).await.shows("OPS-7 &#60;b&#62;").shows("by userpass/ada");
-    assert_eq!(ada.html.matches(UNDO).count(), 1);
+    // The other button is that of the change which added the layer.
+    assert_eq!(ada.html.matches(UNDO).count(), 2);
     press_like(&mut ada, "undo", "").await.shows("is named HOST again");
     let review = ada.html.clone();
     ada.press("save", &[("reason", "too early")]).await;
@@ -82,11 +83,11 @@ async fn rename_in_two_environments_has_one_undo() {
 
     history(&mut ada, EDITOR).await.shows("too early").shows(">undone<").shows("Undid the change of today, ");
     ada.shows(" UTC, by userpass/ada (“OPS-7");
-    assert_eq!(ada.html.matches(UNDO).count(), 1);
+    assert_eq!(ada.html.matches(UNDO).count(), 2);
     press_like(&mut ada, "undo", "").await.press("save", &[]).await;
     assert_eq!(all().await, after);
     history(&mut ada, EDITOR).await;
-    assert_eq!([UNDO, ">undone<"].map(|text| ada.html.matches(text).count()), [2, 1]);
+    assert_eq!([UNDO, ">undone<"].map(|text| ada.html.matches(text).count()), [3, 1]);
 }
 
 #[tokio::test]
@@ -227,7 +228,8 @@ async fn removal_of_a_referenced_secret_or_a_login_layer_is_refused() {
             .await
             .expect(409, warning);
         tab.open(&format!("/ui/move/{folder}/{name}")).await.press("", &[("to", "away")]).await;
-        tab.expect(400, "would break wiki/dev").expect(400, "value=\"away\"");
+        tab.expect(400, if name == "web" { "shared with the project wiki" } else { "would break wiki/dev" })
+            .expect(400, "value=\"away\"");
         tab.open(&format!("/ui/secrets/{folder}/{name}"))
             .await
             .press("do=delete", &[])

@@ -32,7 +32,7 @@ async fn references_are_compared_revealed_and_copied_as_they_resolve() {
     let Team { vault, mut ada, mut bob, .. } = start().await;
     store(&vault, "prod", json!({"HOST": "prod-host", "PING": "dev-host:1"})).await;
     ada.open(EDITOR).await.lacks("dev-host").lacks("does not resolve");
-    assert_eq!(["URL", "PING"].map(|key| row(&ada, key)), ["|A|from baseB|from baseC", "|–|A|A"]);
+    assert_eq!(["URL", "PING"].map(|key| row(&ada, key)), ["|A|from base B|from base C", "|–|A|A"]);
     ada.press("show=same", &[]).await.shows(">PING<").shows(">REGION<").lacks(">URL<");
     ada.open(EDITOR).await.press("reveal_all", &[]).await;
     ada.shows(">pg://dev-host/db<").shows(">pg://prod-host/db<").shows("not resolved");
@@ -125,7 +125,7 @@ async fn variable_that_run_refuses_is_not_saved() {
 
     let token = token_with_permissions(&vault, "writer", &[("update", "shop/dev")]).await;
     let mut writer = Tab::new(&vault, &token).await;
-    writer.open("/ui/edit/shop/dev").await.shows("edits the stored keys");
+    writer.open("/ui/edit/shop/dev").await.shows("edits the stored keys").press("add", &[]).await;
     writer.press("save", &[("pair_key", "PYTHONPATH"), ("pair_value", "/srv/typed")]).await;
     writer.expect(400, "would break shop/dev").expect(400, "/srv/typed</textarea>");
     assert_eq!(stored(&vault, "dev").await["version"], 1);

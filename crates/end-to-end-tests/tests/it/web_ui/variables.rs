@@ -169,9 +169,9 @@ async fn removals_and_renames_consider_references() {
         .expect(400, "PORT already exists")
         .lacks("data-unsaved");
     ada.press("rename", &[("new_name", "a b")]).await.expect(400, "value=\"a b\"");
-    ada.press("rename", &[("new_name", "SERVER")]).await.shows(BROKEN).lacks("dev-host");
-    ada.press("back", &[]).await.shows("will be named SERVER").press("open=0::URL", &[]).await;
-    ada.press("review", &[("value:0::URL", "pg://${SERVER}/db")]).await.lacks(BROKEN);
+    ada.press("rename", &[("new_name", "SERVER")]).await.lacks(BROKEN).lacks("dev-host");
+    ada.shows("URL in shop/base will refer to the new name");
+    ada.press("back", &[]).await.shows("will be named SERVER").press("review", &[]).await;
 
     store(&vault, "prod", json!({"HOST": "newer", "SERVER": "taken meanwhile"})).await;
     ada.press("save", &[]).await.expect(400, "SERVER already exists");
@@ -179,6 +179,7 @@ async fn removals_and_renames_consider_references() {
     store(&vault, "prod", json!({"HOST": "newer"})).await;
     ada.press("save", &[]).await;
     assert_eq!(stored(&vault, "prod").await["data"], json!({"SERVER": "newer"}));
+    assert_eq!(stored(&vault, "base").await["data"]["URL"], "pg://${SERVER}/db");
     assert_eq!(
         stored(&vault, "dev").await["data"],
         json!({"SERVER": "dev-host", "PORT": 1, "PING": "${SERVER}:${PORT}"})
@@ -286,7 +287,7 @@ async fn owner_adds_a_shared_layer_and_loses_it() {
     ada.press("preview", &[("name", "platform/common")]).await.shows("bob");
     assert!(!reads(&vault, &token, "platform/common").await);
     ada.press("save", &[]).await.open(EDITOR).await;
-    assert_eq!(row(&ada, "REGION"), "|A|from platform/commonB|from platform/commonB");
+    assert_eq!(row(&ada, "REGION"), "|A|from platform/common B|from platform/common B");
     assert_eq!(row(bob.open(DEV).await, "DSN"), "|from platform/common");
 
     ada.open(&format!("{MANAGE}&show=access")).await.shows("layer of shop/dev");
@@ -334,12 +335,7 @@ async fn only_members_learn_whom_to_ask() {
     }
     let mut reader =
         Tab::new(&vault, &token_with_permissions(&vault, "dev", &[("read", "shop/dev")]).await).await;
-    reader
-        .open(EDITOR)
-        .await
-        .shows("You need read on /secret/shop/base")
-        .shows("ask an owner: ada")
-        .lacks("REGION");
+    reader.open(EDITOR).await.shows("You need read on shop/base").shows("ask an owner: ada").lacks("REGION");
 }
 
 #[tokio::test]

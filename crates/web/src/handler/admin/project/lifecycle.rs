@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::replica::request::set_reader;
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::full_path::FullPath;
@@ -166,6 +167,10 @@ pub(super) async fn change(request: &Request<'_>, call: &mut Call) -> HandlerRes
     }
     if task == Task::Copy {
         request.user.is_read_address_allowed(call)?;
+    }
+    // A task without a form is checked in a `GET` request, whose refusal must name the variables too.
+    if call.is_read_address_allowed() {
+        set_reader(&request.user.principal);
     }
     let (.., tab) = task.outcome();
     let (noun, title) = match environment {
