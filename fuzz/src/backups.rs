@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 
 use hyperion_vault_backup_format::{BackupWriter, Counts, FormatError, Header, read_all};
 
-const RELEASED: [&[u8]; 13] = [
+const RELEASED: [&[u8]; 17] = [
     include_bytes!("../../crates/cli/tests/released/a63a323/backup.jsonl"),
     include_bytes!("../../crates/cli/tests/released/53bdfd7/backup.jsonl"),
     include_bytes!("../../crates/cli/tests/released/9e2d066/backup.jsonl"),
@@ -22,6 +22,10 @@ const RELEASED: [&[u8]; 13] = [
     include_bytes!("../../crates/cli/tests/released/0f581a3/backup.jsonl"),
     include_bytes!("../../crates/cli/tests/released/0f581a3/team-backup.jsonl"),
     include_bytes!("../../crates/cli/tests/released/0f581a3/requests-backup.jsonl"),
+    include_bytes!("../../crates/cli/tests/released/fc2dc0e/backup.jsonl"),
+    include_bytes!("../../crates/cli/tests/released/fc2dc0e/team-backup.jsonl"),
+    include_bytes!("../../crates/cli/tests/released/fc2dc0e/requests-backup.jsonl"),
+    include_bytes!("../../crates/cli/tests/released/fc2dc0e/changes-backup.jsonl"),
 ];
 
 /// Also decodes `input` as a bare record, because base64 hides the records of a file from the fuzzer's mutations.
