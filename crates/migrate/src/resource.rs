@@ -8,8 +8,13 @@ use crate::error::Step;
 use crate::fields::{self, Fields};
 use crate::journal::{Fingerprint, Item};
 use crate::report::{Category, Change, Kind};
+use crate::rights::stands_for_role;
 use crate::run::{Run, mismatch};
 
+/// The fields in which the destination takes `role/NAME` for a role that it assigns.
+const POLICY_LISTS: [&str; 3] = ["allowed_policies", "policies", "token_policies"];
+
+#[derive(Clone)]
 pub(crate) struct Resource {
     pub(crate) item: Item,
     pub(crate) kind: Kind,
@@ -65,6 +70,43 @@ impl Resource {
 
     /// `found` is the current state at the destination, and `read_back` returns it after a write.
     pub(crate) async fn copy_over(
+        &self,
+        run: &Run<'_>,
+        found: Option<Fields>,
+        read_back: impl AsyncFn() -> Step<Option<Fields>>,
+    ) -> Step<()> {
+        self.without_roles(run).await?.write_over(run, found, read_back).await
+    }
+
+    /// Leaves out the policy names that would assign a role. At the source they may grant nothing, so that anyone who could
+    /// edit a login there could have stored `role/admin`.
+    async fn without_roles(&self, run: &Run<'_>) -> Step<Resource> {
+        let mut copy = self.clone();
+        for field in POLICY_LISTS {
+            for name in fields::list(&self.wanted, field) {
+                if !stands_for_role(run, name).await? {
+                    continue;
+                }
+                let problem = format!(
+                    "These are copied without {name}, which names no policy and would assign a role."
+                );
+                run.report(Category::Manual.at(
+                    &self.item.path,
+                    problem,
+                    "Assign the role if they should have it.",
+                ));
+                let created = copy.creation.as_mut().and_then(|(_, body)| body.get_mut(field));
+                for list in
+                    copy.wanted.get_mut(field).into_iter().chain(created).filter_map(Value::as_array_mut)
+                {
+                    list.retain(|listed| listed != name);
+                }
+            }
+        }
+        Ok(copy)
+    }
+
+    async fn write_over(
         &self,
         run: &Run<'_>,
         found: Option<Fields>,

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hyperion_vault_core::permissions::ROLE_PREFIX;
 use hyperion_vault_core::policy::DEFAULT_POLICY;
 
 use super::Difference::{Gain, Other};
 use super::directory::{AliasKey, Directory, method_at};
-use super::{Differences, is_accepted, report};
+use super::{Difference, Differences, is_accepted, report};
 use crate::auth::{Method, MethodCopy, Methods};
 use crate::error::{MigrationError, Step, Stop};
 use crate::fields::{self, Fields};
@@ -148,13 +149,21 @@ impl<'a> Comparison<'a> {
             .flat_map(move |(rule, _)| fields::list(rule, field))
     }
 
-    /// Compares the policies that someone holds on each side. A name without a policy grants nothing.
+    /// Returns the role that a name in a list of policies assigns at the destination. Copies leave such names out.
+    pub(super) fn role_in<'n>(&self, name: &'n str) -> Option<&'n str> {
+        name.strip_prefix(ROLE_PREFIX).filter(|_| !self.destination.policies.contains_key(name))
+    }
+
+    /// Compares the policies that someone holds on each side. A name of neither a policy nor a role grants nothing.
     pub(super) fn of_policies(&self, before: &BTreeSet<String>, after: &BTreeSet<String>) -> Differences {
         let differences = before.union(after).flat_map(|name| {
             let old = self.source.policies.get(name).filter(|_| before.contains(name));
             let new = self.destination.policies.get(name).filter(|_| after.contains(name));
             let reason = match (old, new) {
-                (None, None) => return Vec::new(),
+                (None, None) => {
+                    let role = self.role_in(name).filter(|_| after.contains(name));
+                    return Vec::from_iter(role.map(Difference::of_role));
+                }
                 (Some(old), Some(new))
                     if (old.text.trim(), old.allows_slashes) == (new.text.trim(), new.allows_slashes) =>
                 {

@@ -173,7 +173,15 @@ impl<'a> MethodReview<'a> {
         let comparison = self.comparison;
         let mut policies = self.policies(role);
         policies.extend(self.mapped_policies.iter().flatten().map(|name| name.to_lowercase()));
-        let mut found = &self.shared | &comparison.of_policies(&policies, &policies);
+        let is_copied = |name: &str| comparison.role_in(&name.to_lowercase()).is_none();
+        let copied = policies.iter().filter(|name| is_copied(name)).cloned().collect();
+        let mut found = &self.shared | &comparison.of_policies(&policies, &copied);
+        if fields::is_set(role, "allowed_policies") && !fields::list(role, "allowed_policies").any(is_copied)
+        {
+            found.insert(Gain(
+                "allowed_policies names only roles, and restricts nothing without them".to_owned(),
+            ));
+        }
         found.extend(settings::of_role(role));
         found.extend(
             self.tuning

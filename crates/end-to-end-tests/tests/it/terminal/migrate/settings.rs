@@ -5,7 +5,7 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::source::Source;
-use super::{Servers, total};
+use super::{Servers, paths, total};
 use crate::vault::expect;
 
 /// Regression: logins fell back to one hour, aliases got new IDs, and a version was added to the mount's options.
@@ -62,4 +62,33 @@ async fn the_built_in_mount_reads_back_as_at_the_source() {
     let mount = servers.read("sys/mounts/secret").await;
     assert_eq!(json!([mount["type"], mount["seal_wrap"], mount["options"]]), json!(["generic", true, null]));
     assert_eq!(total(&servers.migrate(&[], 0), "updated"), 0);
+}
+
+/// Regression test: `role/admin`, which grants nothing at the source, became the admin role without a finding.
+#[tokio::test]
+async fn a_policy_name_never_becomes_a_role() {
+    let servers = Servers::start(Source::start(OpenBao::program())).await;
+    let post = |path: &str, body| servers.source.server.post(path, &body);
+    post("sys/auth/machines", json!({"type": "approle"}));
+    let job = "auth/machines/role/job";
+    let names = ["app", "role/admin", "role/typo"];
+    post(
+        job,
+        json!({"role_id": "a-role-id", "bind_secret_id": false, "token_bound_cidrs": "127.0.0.0/8",
+            "token_policies": names}),
+    );
+    post("identity/group/name/ops", json!({"policies": names}));
+    post("auth/token/roles/ci", json!({"allowed_policies": ["role/admin"]}));
+
+    for arguments in [&["--dry-run"][..], &[]] {
+        let report = servers.migrate(arguments, 1);
+        assert_eq!(paths(&report, "rights"), ["auth/token/roles/ci"], "{report}");
+        assert!(paths(&report, "manual").contains(&job), "{report}");
+        assert!(report.to_string().contains("copied without role/admin"), "{report}");
+    }
+    assert_eq!(servers.read("identity/group/name/ops").await["policies"], json!(["app"]));
+    assert_eq!(total(&servers.migrate(&[], 1), "updated"), 0);
+    let login = servers.vault.request(Method::POST, "/v1/auth/machines/login");
+    let login = expect(login.json(&json!({"role_id": "a-role-id"})), 200).await;
+    assert_eq!(login["auth"]["policies"], json!(["app", "default"]));
 }
