@@ -10,7 +10,7 @@ use hyperion_vault_app::state::scan::scan_secrets;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::history::VersionMetadata;
 use hyperion_vault_core::name::{Author, SecretName};
-use hyperion_vault_core::policy::{Operation, Principal};
+use hyperion_vault_core::policy::{Attempt, Decision, Operation, Principal};
 use hyperion_vault_core::project::{ChangedLayers, Project, RecordedLayerChange};
 use hyperion_vault_core::secret::{Secret, SecretFormat};
 use hyperion_vault_core::state::table::secrets;
@@ -147,12 +147,17 @@ impl Variables<'_> {
     #[must_use]
     pub fn may_see_names(&self, caller: &Principal, name: &SecretName) -> bool {
         let may = |operation| caller.may(operation, name);
+        // Unlike `may`, this counts a write that must satisfy parameter constraints or be wrapped.
+        let could = |operation| {
+            let attempt = Attempt::Secret { mount: caller.mount.clone(), operation, name: name.clone() };
+            caller.acl.decide(&attempt) != Decision::Denied
+        };
         let is_auditor = (caller.acl.may_review() && !name.is_engine_key())
             || (may(Operation::ReadSubkeys) && may(Operation::ReadMetadata));
         let is_allowed = if may(Operation::Read) {
             is_auditor || may(Operation::ReadMetadata)
         } else {
-            is_auditor && !may(Operation::Edit)
+            is_auditor && ![Operation::Update, Operation::Patch].into_iter().any(could)
         };
         self.is_read_address_allowed && is_allowed
     }

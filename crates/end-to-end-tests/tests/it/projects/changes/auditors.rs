@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::{Shop, lines, set, start};
 use crate::engines::token_with;
 use crate::projects::Caller;
+use crate::terminal::policy_token;
 
 const NAMES_OF_PROD: [(&str, &str); 2] =
     [("secret/subkeys/shop/prod", "read"), ("secret/metadata/shop/prod", "read")];
@@ -39,5 +40,23 @@ async fn an_auditor_sees_names_but_no_value_and_cannot_test_a_guess() {
         ("only-metadata", &[metadata]),
     ] {
         holder(name, rules).await.0.get("batch/changes?map=shop/prod", 403).await;
+    }
+}
+
+/// Regression test: a token whose writes had a condition counted as unable to write, so it could test a guess.
+#[tokio::test]
+async fn a_conditional_write_hides_the_names_too() {
+    let vault = start();
+    Shop::create(&vault).await;
+    for (rule, status) in [
+        (r#"capabilities = ["delete"]"#, 200),
+        ("capabilities = [\"update\"]\n allowed_parameters = { \"data\" = [] }", 403),
+        ("capabilities = [\"patch\"]\n denied_parameters = { \"options\" = [] }", 403),
+        ("capabilities = [\"update\"]\n min_wrapping_ttl = \"1s\"", 403),
+    ] {
+        let policy = format!(
+            "path \"sys/review\" {{ capabilities = [\"read\"] }}\npath \"secret/data/shop/prod\" {{\n {rule}\n }}"
+        );
+        Caller(&vault, policy_token(&vault, &policy).await).get("batch/changes?map=shop/prod", status).await;
     }
 }
