@@ -1,5 +1,8 @@
 //! Changes to lists and to the token settings that users and login roles share.
 
+use hyperion_vault_core::permissions::ROLE_PREFIX;
+
+use crate::error::{invalid, unless_denied};
 use crate::listing::strings;
 use crate::revision::Revision;
 use crate::{Admin, AdminError, Body, Fields, Resource, Result};
@@ -53,6 +56,31 @@ impl ListChange {
     }
 }
 
+/// Refuses to take away a role that would stay as `role/NAME` among the `current` policies. Removing that name unasked
+/// could widen access, because it may also be a policy that denies something.
+pub(crate) fn check_roles_go(
+    roles: &ListChange,
+    policies: &ListChange,
+    current: &[String],
+    of: &Resource,
+) -> Result<()> {
+    let roles = roles.lowercase();
+    let policies = policies.lowercase();
+    let is_mentioned = |name: &String| {
+        policies.set.is_some() || policies.add.contains(name) || policies.remove.contains(name)
+    };
+    for name in current.iter().filter(|name| !is_mentioned(name)) {
+        let Some(role) = name.strip_prefix(ROLE_PREFIX).map(str::to_owned) else { continue };
+        if roles.remove.contains(&role) || roles.set.as_ref().is_some_and(|set| !set.contains(&role)) {
+            return Err(invalid(format!(
+                "{of} has the role {role} in its list of policies, so nothing was changed; take it away with \
+                 --remove-policy {name}, or keep it with --add-policy {name}"
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// A change to the tokens that a login issues. `None` leaves a setting unchanged.
 #[derive(Debug, Clone, Default)]
 pub struct TokenChange {
@@ -84,7 +112,9 @@ impl TokenChange {
     }
 
     pub(crate) fn body(&self, current: &Fields, of: &Resource) -> Result<Body> {
-        let policies = self.policies.lowercase().apply(strings(current, "token_policies"), of, "policy")?;
+        let policies = strings(current, "token_policies");
+        check_roles_go(&self.roles, &self.policies, &policies, of)?;
+        let policies = self.policies.lowercase().apply(policies, of, "policy")?;
         Ok(Body::default()
             .with_optional("token_policies", policies)
             .with_optional("token_roles", self.roles.apply(strings(current, "token_roles"), of, "role")?)
@@ -106,10 +136,14 @@ impl Admin {
 
     /// Changes the named settings of an existing user or login role.
     pub async fn edit(&self, resource: &Resource, change: &TokenChange, mut body: Body) -> Result<()> {
-        let (revision, current) = match change.needs_current() || body.has_single_keys() {
+        let (revision, mut current) = match change.needs_current() || body.has_single_keys() {
             true => (self.revision(&resource.path()).await?, self.fields(resource).await?),
             false => self.expect_present(resource).await.map(|()| Default::default())?,
         };
+        if current.is_empty() && change.roles.set.is_some() {
+            // Replacing the roles needs no read access, but a token that has it learns of those that would stay.
+            current = unless_denied(self.fields(resource).await)?.unwrap_or_default();
+        }
         body.keep_other_keys(&current);
         body.merge(change.body(&current, resource)?)?;
         self.put_if(&resource.path(), &revision, &body).await?;

@@ -6,6 +6,7 @@ use hyperion_vault_api::client::PathVerb;
 use hyperion_vault_core::limits::IDENTITY_LIST_MAX;
 use serde::{Deserialize, Serialize};
 
+use crate::change::check_roles_go;
 use crate::error::invalid;
 use crate::listing::{strings, text};
 use crate::request::unreadable;
@@ -191,7 +192,9 @@ impl Admin {
         // The write replaces whole lists, and resolving the names took time.
         let revision = self.revision(&group.path()).await?;
         let current = self.fields(group).await?;
-        let policies = change.policies.lowercase().apply(strings(&current, "policies"), group, "policy")?;
+        let policies = strings(&current, "policies");
+        check_roles_go(&change.roles, &change.policies, &policies, group)?;
+        let policies = change.policies.lowercase().apply(policies, group, "policy")?;
         let body = Body::default()
             .with_optional("policies", policies)
             .with_optional("roles", change.roles.apply(strings(&current, "roles"), group, "role")?);

@@ -90,7 +90,7 @@ impl ClusterSettings {
     ) -> Result<ClusterSetting, AppError> {
         let written = change(old.clone().map(Assignee::into_written))?;
         let reader = RoleReader { rows: &*self.replica.view(), grants: &self.grants };
-        reader.with_policy_roles(old.as_ref(), written, may_name_roles(permit.caller(), &permit.path()))
+        reader.with_policy_roles(old.as_ref(), written, |_| may_name_roles(permit.caller(), &permit.path()))
     }
 
     /// Deleting a setting that doesn't exist succeeds.

@@ -106,7 +106,7 @@ impl Tokens {
         audit: &mut AuditContext,
     ) -> Result<Zeroizing<String>, AppError> {
         new.permissions = RoleReader { rows: &*self.replica.view(), grants: &self.grants }
-            .with_policy_roles(None, new.permissions, true)?;
+            .with_policy_roles(None, new.permissions, |_| true)?;
         // The state machine checks roles too, but its refusal doesn't say which one is missing.
         if new.permissions.single_role().is_none() {
             self.replica.check_state(|view| self.check_exist(view, &new.permissions)).await?;

@@ -131,7 +131,7 @@ impl Identities {
             let was_leaver = new.is_leaver();
             input.apply(&selector, &mut new)?;
             let stored = old.as_ref().map(|old| &old.identity);
-            new = draft.reader.roles().with_policy_roles(stored, new, may_name_roles)?;
+            new = draft.reader.roles().with_policy_roles(stored, new, |_| may_name_roles)?;
             new.is_paused = (new.is_disabled && !was_leaver).then_some(true);
             let has_new_name = old.as_ref().is_none_or(|old| old.identity.name != new.name);
             let old_roles = stored.map(Identity::roles).unwrap_or_default();

@@ -23,7 +23,8 @@ pub(crate) fn may_name_roles(caller: &Principal, path: &str) -> bool {
 }
 
 impl RoleReader<'_> {
-    /// Returns the stored form of a record that a client has `written` in place of `old`. See [`may_name_roles`].
+    /// Returns the stored form of a record that a client has `written` in place of `old`. `may_name` is asked
+    /// about each role that `old` does not have in its list of policies. See [`may_name_roles`].
     ///
     /// # Errors
     /// [`AppError::Invalid`] if a new `role/NAME` is neither a policy nor exactly one role.
@@ -31,7 +32,7 @@ impl RoleReader<'_> {
         self,
         old: Option<&T>,
         mut written: T,
-        may_name_roles: bool,
+        may_name: impl Fn(&RoleName) -> bool,
     ) -> Result<T, AppError> {
         let Assignment { policies: names, mut roles, .. } = written.assignment();
         if !names.iter().any(|name| name.as_str().starts_with(ROLE_PREFIX)) {
@@ -42,7 +43,9 @@ impl RoleReader<'_> {
         let mut named = Vec::new();
         for name in names.iter() {
             match self.named_role(name, &old)? {
-                Some(role) if may_name_roles || old.roles.contains(&role) => named.push(role),
+                Some(role) if may_name(&role) || old.roles_in_policies().any(|listed| *listed == role) => {
+                    named.push(role)
+                }
                 Some(_) => return Err(NEEDS_ROLES_FIELD),
                 None => policies.push(name.clone()),
             }

@@ -42,7 +42,9 @@ impl Issuer<'_> {
         let default = policy_name(DEFAULT_POLICY)?;
         let omits_default = request.no_default_policy || role.token.no_default_policy;
         let Permissions { policies, mut roles } =
-            reader.with_policy_roles(Some(&own), requested(request)?, self.may_name_roles)?;
+            reader.with_policy_roles(Some(&own), requested(request)?, |role| {
+                self.may_name_roles || own.roles.contains(role)
+            })?;
         let mut names = policies.as_slice().to_vec();
         let names_roles = !roles.is_empty();
         let is_unspecified = names.is_empty() && roles.is_empty();

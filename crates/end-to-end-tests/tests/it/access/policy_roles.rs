@@ -145,3 +145,40 @@ async fn a_name_that_is_stored_as_a_policy_never_becomes_the_role() {
     post(&vault, "auth/userpass/users/ada", named).await;
     assert_eq!(read().await, 200);
 }
+
+/// Regression test: a delegate moved a role into the list of policies, where it outlasted the admin's `token_roles=[]`.
+#[tokio::test]
+async fn a_delegate_cannot_move_a_role_into_the_policies() {
+    let vault = start().await;
+    let ada = user(&vault, "ada", json!({"token_roles": ["Reader"]})).await;
+    let path = "auth/userpass/users/ada/policies";
+    let delegate = policy_token(&vault, &format!(r#"path "{path}" {{ capabilities = ["update"] }}"#)).await;
+    let named = json!({"token_policies": ["role/reader"]});
+    let refusal = post_as(&vault, &delegate, path, named.clone(), 403).await;
+    assert!(refusal.to_string().contains("cannot name a role"), "{refusal}");
+    post(&vault, "auth/userpass/users/ada", json!({"token_roles": []})).await;
+    assert_eq!(status(&vault, &ada, SECRET).await, 403);
+
+    // A name that an admin has listed can be written back.
+    post(&vault, path, named.clone()).await;
+    post_as(&vault, &delegate, path, named, 204).await;
+}
+
+/// Regression test: `--set-roles ''` succeeded and kept the role.
+#[tokio::test]
+async fn the_cli_never_claims_to_remove_a_role_that_stays() {
+    let vault = start().await;
+    let ada = user(&vault, "ada", json!({"token_policies": "role/reader"})).await;
+    post(&vault, "identity/group/name/ops", json!({"policies": ["role/reader"]})).await;
+    let cli =
+        |line: &str, code, text| expect_code(&run(&vault, &Vec::from_iter(line.split(' '))), code, text);
+    for edit in ["user edit ada", "group edit ops"] {
+        for option in ["--set-roles=", "--remove-role=Reader"] {
+            cli(&format!("{edit} {option}"), 1, "--remove-policy role/reader");
+        }
+    }
+    cli("user edit ada --set-roles= --add-policy role/reader", 0, "updated");
+    assert_eq!(status(&vault, &ada, SECRET).await, 200);
+    cli("user edit ada --set-roles= --remove-policy role/reader", 0, "updated");
+    assert_eq!(status(&vault, &ada, SECRET).await, 403);
+}

@@ -136,7 +136,7 @@ impl Invitation<'_> {
                 let old = kept.map(|user| &user.token);
                 let written = settings.input().apply(old.cloned().unwrap_or_default().into_written())?;
                 let may_name_roles = may_name_roles(self.caller, &canonical(&self.user_path()));
-                let token = reader.roles().with_policy_roles(old, written, may_name_roles)?;
+                let token = reader.roles().with_policy_roles(old, written, |_| may_name_roles)?;
                 let notices = self.notices(reader, &token, plan)?;
                 plan.notices.extend(notices);
                 return Ok(token);
