@@ -30,12 +30,16 @@ pub async fn each_rotation(view: &View, mut visit: impl FnMut(&SecretName, &Secr
 }
 
 impl Secrets {
-    /// Returns the secrets whose rotation logs in with `secret`, including those that the caller may not see.
-    pub async fn rotated_with(&self, secret: &Secret) -> Result<Vec<SecretName>, AppError> {
+    /// Returns the other secrets whose rotation logs in with one of `going`, including those that the caller may not see.
+    pub async fn rotated_with(&self, going: &[&Secret]) -> Result<Vec<SecretName>, AppError> {
+        let logins = going.iter().filter(|secret| secret.format == SecretFormat::UserPass);
+        let logins = BTreeSet::from_iter(logins.map(|secret| &secret.name));
         let mut names = Vec::new();
-        if secret.format == SecretFormat::UserPass {
+        if !logins.is_empty() {
             each_rotation(&self.replica.view(), |login, rotated| {
-                names.extend((*login == secret.name).then(|| rotated.name.clone()));
+                if logins.contains(login) && !logins.contains(&rotated.name) {
+                    names.push(rotated.name.clone());
+                }
             })
             .await?;
         }
@@ -106,12 +110,17 @@ fn following(rotated: &Secret, moved: &MovedLogins) -> Option<Command> {
 /// Refuses a command that leaves a rotation without its login, unless the caller insists. Expiry is not refused, because
 /// it has no caller.
 pub(crate) async fn check_logins_stay(view: &View, command: &Command) -> Result<(), AppError> {
+    check_steps_keep_logins(view, command.steps()).await
+}
+
+/// The same check for commands that would be applied together, as a dry run needs it.
+pub async fn check_steps_keep_logins(view: &View, steps: &[Command]) -> Result<(), AppError> {
     if request::basis().is_none() || request::insists() {
         return Ok(());
     }
     let mut lost = BTreeSet::new();
     let mut deleted = BTreeSet::new();
-    for step in command.steps() {
+    for step in steps {
         let (name, versions) = match step {
             Command::DeleteSecret(delete) => (&delete.name, None),
             Command::HideSecret(hide) => (&hide.name, None),

@@ -33,7 +33,7 @@ const CHANGED: &str = "Nothing was changed, because the folder’s contents are 
 struct Folder {
     path: String,
     secrets: Vec<Secret>,
-    /// The secrets outside the folder whose rotation logs in with one inside it.
+    /// The other secrets whose rotation logs in with one of these. The last entry may count those that are not named.
     dependents: Vec<String>,
     layer_warning: Option<String>,
 }
@@ -148,14 +148,14 @@ impl Folder {
         let path = call.parameter.clone();
         let mut secrets = ui.list_visible(user, "").await?;
         let is_inside = |name: &SecretName| !path.is_empty() && relative_name(name.as_str(), &path).is_some();
-        let is_dependent =
-            |secret: &&Secret| !is_inside(&secret.name) && login_of(secret).is_some_and(is_inside);
-        let dependents = secrets.iter().filter(is_dependent).take(LIST_SECRETS_MAX);
-        let dependents = dependents.map(|secret| secret.name.to_string()).collect();
         secrets.retain(|secret| is_inside(&secret.name));
         if secrets.is_empty() {
             return Err(AppError::NotFound("no such folder").into());
         }
+        // Only someone who can remove a secret learns what depends on it.
+        let going = secrets.iter().filter(|secret| user.may(Operation::Delete, &secret.name));
+        let rotated = ui.secrets.rotated_with(&Vec::from_iter(going)).await?;
+        let dependents = super::layer_warning::rotations(user, &rotated);
         let names = Vec::from_iter(secrets.iter().take(FOLDER_SECRETS_MAX).map(|secret| &secret.name));
         let layer_warning = super::layer_warning::text(ui, user, &names, call).await;
         Ok(Folder { path, secrets, dependents, layer_warning })
@@ -184,7 +184,7 @@ impl Folder {
         let is_move = to.is_some();
         let problem = self.obstacle(ui, user, is_move, call);
         let tags = self.secrets.iter().map(|secret| VersionTag::of(&secret.id, secret.current).to_string());
-        let tags = tags.chain(self.layer_warning.clone());
+        let tags = tags.chain(self.layer_warning.clone()).chain(self.dependents.clone());
         let names = self.secrets.iter().take(LIST_SECRETS_MAX);
         FolderChange {
             frame: user.frame(call),
@@ -235,11 +235,15 @@ impl Folder {
     /// Returns the secret's name in the folder `to`, or the reason why it cannot be moved there.
     fn destination(&self, ui: &WebUi, secret: &Secret, to: &Location) -> Result<SecretName, String> {
         let name = to.secret(self.relative_name(secret)).map_err(|error| sentence(&error.to_string()))?;
-        if name.mount() != secret.name.mount()
-            && let Some(rotated) =
-                login_of(secret).map(|_| secret.name.as_str()).or(self.dependents.first().map(String::as_str))
-        {
-            return Err(format!("The secret {rotated} must stay in the mount of its login secret."));
+        let leaves_mount = name.mount() != secret.name.mount();
+        if leaves_mount && login_of(secret).is_some() {
+            return Err(format!("The secret {} must stay in the mount of its login secret.", secret.name));
+        }
+        if leaves_mount && !self.dependents.is_empty() {
+            let rotated = self.dependents.join(", ");
+            return Err(format!(
+                "The login secret of {rotated} is in this folder, and must stay in its mount."
+            ));
         }
         if !to.user.may(Operation::Create, &name) {
             return Err(format!("You do not have permission to create {name}."));

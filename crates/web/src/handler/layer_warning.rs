@@ -4,10 +4,23 @@ use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::Operation;
 use hyperion_vault_pipeline::Call;
 
+use crate::display::pluralize;
 use crate::frontend::WebUi;
 use crate::session::User;
 
 const NAMED_MAX: usize = 5;
+const ROTATIONS_NAMED_MAX: usize = 20;
+
+/// Names the first rotated secrets that the user may see, and counts the others.
+pub(super) fn rotations(user: &User, rotated: &[SecretName]) -> Vec<String> {
+    let visible = rotated.iter().filter(|name| user.may(Operation::Describe, name));
+    let mut names = Vec::from_iter(visible.take(ROTATIONS_NAMED_MAX).map(ToString::to_string));
+    let others = rotated.len() - names.len();
+    if others > 0 {
+        names.push(pluralize(others as u64, "other secret"));
+    }
+    names
+}
 
 pub(super) async fn text(
     ui: &WebUi,

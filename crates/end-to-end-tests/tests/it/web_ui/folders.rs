@@ -97,3 +97,22 @@ async fn folder_actions_need_permission_for_every_secret() {
     }
     assert_eq!(super::read_secret(&vault, "app/own").await, "value");
 }
+
+/// Regression test: the form named only the rotations that the user could list, and the deletion broke the others.
+#[tokio::test]
+async fn deleting_a_folder_warns_of_rotations_that_the_user_cannot_see() {
+    let vault = Vault::start(&[("VAULT_ROTATION_ENABLED", "false")]);
+    let admin = Tab::admin(&vault).await;
+    let login = json!({"name": "db/login", "kind": "manual", "username": "rotator", "password": "p"});
+    admin.api.json(&format!("POST /v1/secrets {login}")).await;
+    let mut tab = Tab::new(&vault, &token_with_permissions(&vault, "dev", &[("*", "db/*")]).await).await;
+    tab.open("/ui/delete-folder/db/").await.lacks("fail to rotate");
+
+    let target = json!({"type": "postgres", "hosts": ["127.0.0.1:1"], "login_secret": "db/login"});
+    let rotated = json!({"name": "billing", "kind": "automatic", "username": "app", "password": "p",
+        "rotation_interval_secs": 86_400, "target": target});
+    admin.api.json(&format!("POST /v1/secrets {rotated}")).await;
+    tab.press("", &[]).await.expect(409, "fail to rotate").shows("1 other secret").lacks("billing");
+    admin.api.json("GET /v1/secrets/db/login").await;
+    tab.press("", &[]).await.shows("Restore");
+}

@@ -23,7 +23,6 @@ use crate::view::query_string;
 use crate::{display, view};
 
 const SEE_OTHER: u16 = 303;
-const DEPENDENTS_SHOWN_MAX: usize = 20;
 
 /// Shows the secret's page with what its deletion would break.
 fn confirm_deletion(
@@ -34,10 +33,7 @@ fn confirm_deletion(
     layer_warning: Option<String>,
     call: &Call,
 ) -> HandlerResult {
-    let visible = rotated.iter().filter(|name| user.may(Operation::Describe, name));
-    let mut names: Vec<_> = visible.take(DEPENDENTS_SHOWN_MAX).map(ToString::to_string).collect();
-    let others = rotated.len() - names.len();
-    names.extend((others > 0).then(|| display::pluralize(others as u64, "other secret")));
+    let names = layer_warning::rotations(user, rotated);
     let seen = DisplayedValues { content: masked(secret.format), difference: None };
     let page = view::Secret { dependents: names, layer_warning, ..ui.secret_view(user, secret, seen, call)? };
     render_view(StatusCode::CONFLICT, &page, render_mode(&call.headers))
@@ -56,7 +52,7 @@ pub(super) async fn delete(
     let secret = ui.secrets.find(&user.principal, Operation::DeleteRecoverably, name)?.secret;
     let is_confirmed = !form.text("confirmed").is_empty();
     if !is_confirmed && user.may(Operation::Describe, name) {
-        let rotated = ui.secrets.rotated_with(&secret).await?;
+        let rotated = ui.secrets.rotated_with(&[&secret]).await?;
         let layer_warning = layer_warning::text(ui, user, &[name], call).await;
         if !rotated.is_empty() || layer_warning.is_some() {
             return confirm_deletion(ui, user, &secret, &rotated, layer_warning, call);
