@@ -7,6 +7,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::project::Project;
 use hyperion_vault_core::secret::{Secret, VersionNumber};
 use hyperion_vault_core::state::table::secrets;
 use hyperion_vault_core::variable_change::ChangeId;
@@ -41,7 +42,7 @@ impl Variables<'_> {
     ) -> Result<FoundChange, AppError> {
         let view = self.projects.replica.view();
         let maps = self.maps_of(&view, caller, scope, Disclosure::Values, audit)?;
-        let id = id.map_or_else(|| last_change(&maps), Ok)?;
+        let id = id.map_or_else(|| last_change(&maps, &self.projects.all(&view)?), Ok)?;
         let found = |first: &Located, is_of_layers| {
             let in_scope = maps.iter().filter(|map| map.stored.version_of(id).is_some());
             let in_scope = in_scope.map(|map| map.at.name.clone()).collect();
@@ -71,7 +72,7 @@ impl Variables<'_> {
 }
 
 /// Returns the change that an undo without an ID takes back, or says why it needs one.
-fn last_change(maps: &[ScopeMap]) -> Result<ChangeId, AppError> {
+fn last_change(maps: &[ScopeMap], projects: &[Project]) -> Result<ChangeId, AppError> {
     let all = Vec::from_iter(changes(maps));
     let Change { header, parts } = last_in_effect(&all).ok_or(UNKNOWN)?;
     let (map, part) = parts.last().ok_or(UNKNOWN)?;
@@ -80,7 +81,12 @@ fn last_change(maps: &[ScopeMap]) -> Result<ChangeId, AppError> {
     let dropped_until = own.and_then(|project| project.layer_history.as_ref()?.dropped_until);
     let is_inherited =
         |(_, part): &(_, Part<'_>)| matches!(part, Part::Layers(_, changed) if is_inherited(changed));
-    let cause = if map.is_layer {
+    let cause = if let Some((environment, layer)) = lost_layer(maps, projects) {
+        format!(
+            "{environment} has lost its layer {layer}, which no undo brings back: its owners can share it again, or \
+             `project layer` can remove it; to undo the last listed change instead"
+        )
+    } else if map.is_layer {
         format!(
             "the last change came through the layer {name}, which other environments may inherit too; to undo it there"
         )
@@ -96,6 +102,16 @@ fn last_change(maps: &[ScopeMap]) -> Result<ChangeId, AppError> {
         return Ok(header.id);
     };
     Err(AppError::Conflict(format!("{cause}, name it: `env undo {}`", header.id)))
+}
+
+/// Finds an environment that lists a layer which is not in force. The history has no entry for a withdrawal.
+fn lost_layer<'m>(maps: &'m [ScopeMap], projects: &[Project]) -> Option<(&'m SecretName, &'m SecretName)> {
+    maps.iter().filter(|map| !map.is_layer).find_map(|map| {
+        let project = map.project.as_deref()?;
+        let layers = project.environment_at(&map.at.name)?.layers();
+        let lost = layers.iter().find(|layer| project.layer_id(layer, projects).is_none())?;
+        Some((&map.at.name, &lost.path))
+    })
 }
 
 /// Returns the newest change that is neither an undo nor undone. The undo of an undo puts a change into effect again.
