@@ -8,6 +8,7 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
+use hyperion_vault_app::secrets::login_secrets::check_steps_keep_logins;
 use hyperion_vault_app::state::batch::batch;
 use hyperion_vault_app::state::replica::ChangeError;
 use hyperion_vault_audit::{AuditContext, Outcome as AuditOutcome};
@@ -100,6 +101,7 @@ impl Projects {
             Ok(report)
         };
         if is_dry_run {
+            check_steps_keep_logins(&self.replica.view(), &expected).await?;
             return report(first);
         }
         let records = first.secrets.iter().flat_map(|step| step.records(mount, &prepared, audit)).collect();
@@ -158,7 +160,13 @@ impl Projects {
         if let Some(project) = &mut project {
             project.environments.retain(|it| plan.missing.iter().all(|name| name.as_str() != it.name));
         }
-        Ok(ChangeReport { steps: plan.steps, warnings: plan.warnings, plan: Some(digest), project })
+        Ok(ChangeReport {
+            steps: plan.steps,
+            warnings: plan.warnings,
+            plan: Some(digest),
+            project,
+            changed_layers: plan.changed_layers,
+        })
     }
 }
 

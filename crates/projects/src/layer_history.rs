@@ -117,6 +117,7 @@ impl Projects {
             let Some(new) = stored_project(command) else { continue };
             let environments = changed_layers(view, new, &all, &stored)?;
             if !environments.is_empty() {
+                plan.changed_layers.extend_from_slice(&environments);
                 let mut new = new.clone();
                 new.record_layer_change(RecordedLayerChange { environments, ..entry.clone() });
                 *command = self.put_command(view, &new)?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
-use hyperion_vault_core::project::EnvironmentId;
+use hyperion_vault_core::project::{ChangedLayers, EnvironmentId};
 use zeroize::Zeroizing;
 
 /// A project, as far as the caller may see it.
@@ -197,4 +197,5 @@ pub struct ChangeReport {
     pub plan: Option<String>,
     /// The project afterwards, unless it is deleted.
     pub project: Option<ProjectSummary>,
+    pub(crate) changed_layers: Vec<ChangedLayers>,
 }

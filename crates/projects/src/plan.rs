@@ -13,7 +13,7 @@ use hyperion_vault_core::auth::SettingKind;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::{RoleName, SecretName};
 use hyperion_vault_core::policy::ProjectPermit;
-use hyperion_vault_core::project::{EnvironmentName, Project};
+use hyperion_vault_core::project::{ChangedLayers, EnvironmentName, Project};
 use hyperion_vault_core::secret::SecretId;
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::Command;
@@ -36,6 +36,8 @@ pub(super) struct Plan<'c> {
     pub others: Vec<Project>,
     /// The environments in that record that will not [exist](folder::exists).
     pub missing: Vec<EnvironmentName>,
+    /// The recorded changes of layers, in all projects.
+    pub changed_layers: Vec<ChangedLayers>,
     pub steps: Vec<String>,
     pub warnings: Vec<String>,
     /// The lines that [`Plan::digest`] covers besides the warnings. Unlike `steps`, they are the same in a dry run.

@@ -101,6 +101,7 @@ impl Projects {
         let view = self.replica.view();
         let can_manage = self.manages(&view, &caller, &plan.project)?;
         Ok(ChangeReport {
+            changed_layers: Vec::new(),
             steps: Vec::from_iter(plan.describe(change.is_dry_run)),
             warnings: Vec::new(),
             plan: None,

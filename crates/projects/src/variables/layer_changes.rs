@@ -230,26 +230,24 @@ impl Variables<'_> {
         if environments.is_empty() {
             return Ok(plan);
         }
-        let is_restored = |changed: &ChangedLayers| {
-            let name = project.environment_with(changed.of).map(|environment| environment.name.as_str());
-            environments.iter().any(|restored| Some(restored.environment.as_str()) == name)
-        };
-        for changed in recorded.iter().filter(|changed| is_inherited(changed) || is_restored(changed)) {
-            plan.maps.extend(Box::pin(self.plan_inverse(&view, first, &project, changed)).await?);
-        }
         let id = projects.new_change_id();
         let mut change = LayersChange { allow_broken: options.allow_broken, ..LayersChange::default() };
         environments.iter().for_each(|restored| restored.add_to(&mut change, first.caller.mount.path()));
         change.undo = Some(LayersUndo { id, undoes, reason: options.reason.clone(), environments });
         let mode = if options.is_dry_run { Mode::DryRun } else { Mode::Apply };
-        plan.notes = Box::pin(projects.change(&permit, Change::Layers(change), mode, audit)).await?.warnings;
+        let report = Box::pin(projects.change(&permit, Change::Layers(change), mode, audit)).await?;
+        // The indirect layers are derived again, so they need not be the recorded ones.
+        for changed in &report.changed_layers {
+            plan.maps.extend(Box::pin(self.describe_layers(&view, first, &project, changed)).await?);
+        }
+        plan.notes = report.warnings;
         plan.id = (!options.is_dry_run).then_some(id);
         self.add_reached(&view, &first.caller, &mut plan)?;
         Ok(plan)
     }
 
     /// An owner must be able to end access to a layer while the KMS is down, so the variables can be missing.
-    async fn plan_inverse(
+    async fn describe_layers(
         &self,
         view: &View,
         first: &Located,
@@ -258,10 +256,8 @@ impl Variables<'_> {
     ) -> Result<Option<MapPlan>, AppError> {
         let Some(environment) = project.environment_with(changed.of) else { return Ok(None) };
         let own = first.at(&project.path_of(&environment.name).map_err(AppError::internal)?);
-        let inverse =
-            ChangedLayers { before: changed.after.clone(), after: changed.before.clone(), ..changed.clone() };
         let now = self.projects.replica.now(view)?;
-        let difference = self.layer_difference(view, &own, project, &inverse, now)?;
+        let difference = self.layer_difference(view, &own, project, changed, now)?;
         let mut versions = Versions::new(&self.projects.secrets, view);
         versions.load_if_possible(&difference.wanted()).await?;
         let version = match secrets::get(&**view, &own.name)? {

@@ -193,3 +193,59 @@ async fn a_plan_names_the_environments_that_it_reaches() {
         .await;
     assert_eq!(shop.0.send(CHANGES, dry_run("base"), 200).await["reaches"], json!(["shop/dev", "shop/prod"]));
 }
+
+/// Regression test: after a withdrawal, which no history lists, an undo took back an earlier change.
+#[tokio::test]
+async fn an_undo_needs_an_id_while_a_layer_is_withdrawn() {
+    let vault = start();
+    let shop = Shop::create(&vault).await;
+    shop.0.create("platform", &["common"], 200).await;
+    let sharing = |verb: &str| json!({"environments": ["common"], verb: ["shop"]});
+    shop.layer("platform", sharing("share_with")).await;
+    shop.layer("shop", json!({"environments": ["prod"], "add": ["platform/common"]})).await;
+    let good = shop.change(&[set("prod", "GOOD", "1")], 200).await;
+    shop.layer("platform", sharing("withdraw_from")).await;
+
+    let refusal = shop.undo("prod", &Value::Null, 409).await;
+    assert_mentions(&refusal, "shop/prod has lost its layer platform/common");
+    assert_eq!(shop.stored("prod").await["GOOD"], "1");
+    shop.layer("platform", sharing("share_with")).await;
+    assert_eq!(shop.undo("prod", &Value::Null, 200).await["undoes"], good["id"]);
+}
+
+/// Regression test: the plan listed a former indirect layer, and the names that it had gained since its withdrawal.
+#[tokio::test]
+async fn the_plan_of_an_undo_has_the_indirect_layers_of_today() {
+    let vault = start();
+    let shop = Shop::create(&vault).await;
+    for project in ["middle", "old", "new"] {
+        shop.0.create(project, &["prod"], 200).await;
+    }
+    let edit = |verb: &str, names: &[&str]| json!({"environments": ["prod"], verb: names});
+    for (project, request) in [
+        ("old", edit("share_with", &["middle", "shop"])),
+        ("new", edit("share_with", &["middle", "shop"])),
+        ("middle", edit("add", &["old/prod"])),
+        ("middle", edit("share_with", &["shop"])),
+        ("shop", edit("add", &["middle/prod"])),
+        ("shop", edit("remove", &["middle/prod"])),
+        ("middle", edit("remove", &["old/prod"])),
+        ("middle", edit("add", &["new/prod"])),
+        ("old", edit("withdraw_from", &["middle", "shop"])),
+    ] {
+        shop.layer(project, request).await;
+    }
+    for project in ["old", "new"] {
+        let mut edit = set("prod", &project.to_uppercase(), "1");
+        edit["map"] = json!(format!("{project}/prod"));
+        shop.change(&[edit], 200).await;
+    }
+
+    for dry_run in [true, false] {
+        let plan = shop.0.send(UNDO, json!({"map": "shop/prod", "dry_run": dry_run}), 200).await;
+        assert_eq!(lines(&plan), ["shop/prod added NEW"]);
+        let added = ["new/prod", "middle/prod"].map(|layer| json!({"layer": layer, "change": "added"}));
+        assert_eq!(plan["maps"][0]["layers"], json!(added));
+    }
+    assert_eq!(shop.layers("shop", "prod").await, ["shop/base", "new/prod", "middle/prod"]);
+}
