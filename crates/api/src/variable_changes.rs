@@ -111,6 +111,9 @@ pub struct ChangeRequest {
     /// Only for a check, in place of `edits`: secrets that are about to be deleted or moved.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removals: Vec<String>,
+    /// Whether the `removals` are deleted or go to another mount, so that no rotation's `login_secret` can follow them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub leaves_mount: bool,
 }
 
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]

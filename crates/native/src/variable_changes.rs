@@ -51,7 +51,11 @@ pub(crate) async fn check(projects: &Projects, call: &mut Call) -> HandlerResult
             call.mount().name(name).map_err(|rule| AppError::Invalid(format!("a name in removals {rule}")))
         });
         let names = names.collect::<Result<Vec<_>, _>>()?;
-        let broken = variables(projects, call).check_removal(&caller, &Vec::from_iter(&names)).await?;
+        let names = Vec::from_iter(&names);
+        if request.leaves_mount {
+            variables(projects, call).check_loss_of_logins(&caller, &names).await?;
+        }
+        let broken = variables(projects, call).check_removal(&caller, &names).await?;
         return if broken.is_empty() { Ok(respond::no_content()) } else { Err(refusal(&broken).into()) };
     }
     let (mut edits, options) = parse_change(&request)?;

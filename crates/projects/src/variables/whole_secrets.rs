@@ -3,6 +3,7 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::environment_check::{Check, OpenedStack, Stack, stacks};
+use hyperion_vault_app::secrets::login_secrets::check_steps_keep_logins;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Operation, Principal};
 use hyperion_vault_core::secret::SecretKind;
@@ -56,9 +57,7 @@ impl Variables<'_> {
         let view = replica.view();
         let mut deletions = Vec::new();
         for name in std::collections::BTreeSet::from_iter(names.iter().copied()) {
-            if !caller.may(Operation::Delete, name) {
-                caller.authorize(Operation::DeleteRecoverably, name)?;
-            }
+            authorize_removal(caller, name)?;
             if secrets::exists(&*view, name)? && replica.supplies_variables(std::slice::from_ref(name))? {
                 deletions.push(Command::DeleteSecret(DeleteSecret { name: name.clone() }));
             }
@@ -68,6 +67,20 @@ impl Variables<'_> {
         let names = Vec::from_iter(deletions.iter().flat_map(Command::written_names));
         let reader = self.is_read_address_allowed.then_some(caller);
         self.projects.secrets.begin_check().compare(&view, &after, &names, reader).await
+    }
+
+    /// Fails as the deletion of all the secrets `names` would, if a remaining rotation logs in with one of them.
+    pub async fn check_loss_of_logins(
+        &self,
+        caller: &Principal,
+        names: &[&SecretName],
+    ) -> Result<(), AppError> {
+        let mut deletions = Vec::new();
+        for &name in names {
+            authorize_removal(caller, name)?;
+            deletions.push(Command::DeleteSecret(DeleteSecret { name: name.clone() }));
+        }
+        check_steps_keep_logins(&self.projects.replica.view(), &deletions).await
     }
 
     fn check_proposed(
@@ -97,6 +110,13 @@ impl Variables<'_> {
         };
         Ok((!new.is_empty()).then(|| BrokenEnvironment { environment: stack.name.clone(), references }))
     }
+}
+
+fn authorize_removal(caller: &Principal, name: &SecretName) -> Result<(), AppError> {
+    if !caller.may(Operation::Delete, name) {
+        caller.authorize(Operation::DeleteRecoverably, name)?;
+    }
+    Ok(())
 }
 
 /// Replaces the content of the secret of that name, or adds the secret to its folder.

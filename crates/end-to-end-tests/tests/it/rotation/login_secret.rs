@@ -103,3 +103,26 @@ async fn a_needed_login_goes_only_if_the_caller_insists() {
     cli(&vault, "secret delete web/ --yes", 0, "deleted web/a");
     assert_eq!(listing(&vault).await, "db/aside");
 }
+
+/// Regression test: dry runs succeeded where the change itself was refused.
+#[tokio::test]
+async fn a_check_beforehand_finds_a_needed_login() {
+    let vault = Vault::start(&[("VAULT_ROTATION_ENABLED", "false")]);
+    cli(&vault, "project create shop --env prod", 0, "");
+    create_login(&vault, "shop/prod/root").await;
+    create_rotated(&vault, "web/z", "shop/prod/root").await;
+    let refusal = "shop/prod/root is the login_secret of 1 rotation target";
+    let check = async |removals: &[&str], leaves_mount: bool, status| {
+        let request = json!({"edits": [], "removals": removals, "leaves_mount": leaves_mount});
+        vault.expect(Method::POST, "/v1/batch/changes/check", request, status).await.to_string()
+    };
+    assert!(check(&["shop/prod/root"], true, 400).await.contains(refusal));
+    check(&["shop/prod/root"], false, 204).await;
+    check(&["shop/prod/root", "web/z"], true, 204).await;
+
+    for command in ["project delete shop", "env delete prod --in shop"] {
+        cli(&vault, &format!("{command} --dry-run"), 1, refusal);
+        cli(&vault, &format!("{command} --dry-run --allow-broken"), 0, "nothing was changed");
+    }
+    cli(&vault, "project rename shop store --dry-run", 0, "nothing was changed");
+}
