@@ -62,6 +62,27 @@ where
     }
 }
 
+/// Makes one write after another. Secrets can refer to each other, so a write that would stop an environment from starting
+/// is repeated after the others, for as long as one of them succeeds.
+pub(crate) async fn run_in_any_order<'a, I: 'a>(
+    items: impl IntoIterator<Item = &'a I>,
+    request: impl AsyncFn(&'a I) -> Result<(), ClientError>,
+) -> Result<(), (&'a I, ClientError)> {
+    let mut waiting = VecDeque::from_iter(items);
+    let mut refused_in_a_row = 0;
+    while let Some(item) = waiting.pop_front() {
+        match request(item).await {
+            Ok(()) => refused_in_a_row = 0,
+            Err(error) if error.has_code(ErrorCode::ForceRequired) && refused_in_a_row < waiting.len() => {
+                refused_in_a_row += 1;
+                waiting.push_back(item);
+            }
+            Err(error) => return Err((item, error)),
+        }
+    }
+    Ok(())
+}
+
 /// After such a failure, nothing was changed.
 pub(crate) fn is_kms_failure(error: &ClientError) -> bool {
     error.has_code(ErrorCode::KmsUnavailable)

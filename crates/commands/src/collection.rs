@@ -145,8 +145,12 @@ impl Collection {
     /// Moves the secret `name`, or the folder if that ends in a slash, into a collection of its own.
     pub(crate) fn take(&mut self, name: &str) -> Option<Collection> {
         let folder = name.ends_with('/').then(|| name.to_owned());
-        let is_taken =
-            |it: &mut SecretMaterial| it.name == name || (folder.is_some() && it.name.starts_with(name));
+        // A login can be a layer and also lie in a folder that is a source. Each takes one copy.
+        let mut taken = BTreeSet::new();
+        let is_taken = |it: &mut SecretMaterial| {
+            (it.name == name || (folder.is_some() && it.name.starts_with(name)))
+                && taken.insert(it.name.clone())
+        };
         let secrets = Vec::from_iter(self.secrets.extract_if(.., is_taken));
         let keep_case = self.keep_case.clone();
         (!secrets.is_empty()).then(|| Collection {

@@ -36,6 +36,7 @@ pub(crate) use self::edit::{Saved, edit_variables};
 pub(crate) use self::export::{ExportOptions, export_sources};
 pub(crate) use self::import::{DialectArg, FileArgs, check_limits, note as import_note};
 use self::precondition::Precondition;
+use crate::bulk;
 use crate::confirm::confirm;
 use crate::duration::format_secs;
 use crate::failure::with_hint;
@@ -348,14 +349,16 @@ async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
     if let Some(first) = names.first().filter(|_| is_folder && !forever) {
         deletions::separate_from_previous(&client, name, first).await;
     }
-    for name in &names {
-        let deletion = if *forever { Deletion::Permanent } else { Deletion::Recoverable };
-        client.delete_secret(name, deletion).await.map_err(|error| {
-            if is_folder { with_hint(error).context(name.clone()) } else { with_hint(error) }
-        })?;
-        line(&format!("deleted {name}"))?;
-    }
-    Ok(())
+    let deletion = if *forever { Deletion::Permanent } else { Deletion::Recoverable };
+    let delete = async |name: &String| {
+        client.delete_secret(name, deletion).await?;
+        // A closed output must not stop the deletion halfway.
+        drop(line(&format!("deleted {name}")));
+        Ok(())
+    };
+    bulk::run_in_any_order(&names, delete).await.map_err(|(name, error)| {
+        if is_folder { with_hint(error).context(name.clone()) } else { with_hint(error) }
+    })
 }
 
 fn count(secrets: usize) -> String {

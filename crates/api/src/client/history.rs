@@ -86,7 +86,7 @@ impl Client {
         let Some(SourceList { keep_case }) = parse_header(&response, SOURCES_HEADER)? else {
             return Ok(vec![(at.named(parse_secret(response).await?), false)]);
         };
-        let secrets = read_json::<Vec<SecretResponse>>(response).await?.into_iter().enumerate();
+        let secrets = read_list::<SecretResponse>(response).await?.into_iter().enumerate();
         secrets
             .map(|(position, it)| Ok((at.named(it.into_material(None)?), keep_case.contains(&position))))
             .collect()

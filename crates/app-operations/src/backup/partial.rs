@@ -14,7 +14,8 @@ use hyperion_vault_app::failpoint::reached;
 use hyperion_vault_app::keys::envelope::Envelopes;
 use hyperion_vault_app::limits::rate_limits::meter;
 use hyperion_vault_app::progress;
-use hyperion_vault_app::state::replica::{ChangeError, request::notify};
+use hyperion_vault_app::state::replica::ChangeError;
+use hyperion_vault_app::state::replica::request::{insists, notify};
 use hyperion_vault_app::state::scan::Scan;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_cluster::InternalCall;
@@ -37,6 +38,8 @@ use super::{Backups, RestoreRequest};
 
 /// How often a restore is planned while its secrets keep changing.
 const ROUNDS_MAX: usize = 3;
+/// How often its environments are checked while other nodes keep changing settings or environments.
+const SWITCH_TRIES_MAX: usize = 16;
 const CONCURRENT_SECRETS: usize = 8;
 const COMPARING: &str = "comparing secrets";
 
@@ -97,9 +100,7 @@ impl Backups {
             self.begin(id, &checked.verified, request).await?;
             let switched = self.stage_part(id, checked, plan, caller, audit).await;
             match self.abandon_on_error(id, switched).await {
-                Err(error)
-                    if [Refusal::CopyIncomplete.into(), Refusal::SettingsChanged.into()].contains(&error) => {
-                }
+                Err(error) if error == Refusal::CopyIncomplete.into() => {}
                 result => return result,
             }
         }
@@ -130,9 +131,19 @@ impl Backups {
         self.refuse_other_environment(&checked.environments, self.is_own(&checked.verified)?)?;
         let merges_with = Some(plan.merges_with);
         let switch = SwitchRestore { id, chunks, caller: caller.fingerprint, merges_with };
-        let revision =
-            self.dependencies.replica.check_write(&[Command::SwitchRestore(switch.clone())], &names).await?;
-        self.switch(switch, revision, audit).await
+        let replica = &self.dependencies.replica;
+        let _lock = replica.lock_exclusive_writes().await;
+        for _ in 0..SWITCH_TRIES_MAX {
+            let revision = replica.check_write(&[Command::SwitchRestore(switch.clone())], &names).await?;
+            match self.switch(switch.clone(), revision.filter(|_| !insists()), audit).await {
+                Err(error) if error == Refusal::SettingsChanged.into() => {}
+                result => return result,
+            }
+        }
+        Err(AppError::unavailable(
+            "too many concurrent changes, so nothing was restored; try again",
+            "repeated write conflicts",
+        ))
     }
 
     async fn plan_part(

@@ -114,22 +114,29 @@ impl Secrets {
             return self.update_secret(name, change, lacks_version, kms_timeout, audit).await;
         };
         kms_timeout.of(Box::pin(self.check_dated_keys(name, change))).await?;
-        let updated = match change.changes_secret_row() {
-            true => Some(self.update_secret(name, change, lacks_version, kms_timeout, audit).await?),
-            false => None,
+        let set_history = |id| {
+            Command::SetHistory(SetHistory {
+                name: name.clone(),
+                id,
+                creates: false,
+                versions_max: None,
+                requires_check_and_set: None,
+                delete_after: None,
+                custom_metadata: Some(custom_metadata.clone()),
+            })
         };
-        let id = match &updated {
+        let mut updated = None;
+        if change.changes_secret_row() {
+            // Metadata can rename a variable, and must not be refused once the value is stored.
+            if let Some(secret) = secrets::get(&*self.replica.view(), name)? {
+                Box::pin(self.replica.check_write(&[set_history(secret.id)], std::slice::from_ref(name)))
+                    .await?;
+            }
+            updated = Some(self.update_secret(name, change, lacks_version, kms_timeout, audit).await?);
+        }
+        let command = set_history(match &updated {
             Some(secret) => secret.id,
             None => self.expect_unchanged(name, change).await?,
-        };
-        let command = Command::SetHistory(SetHistory {
-            name: name.clone(),
-            id,
-            creates: false,
-            versions_max: None,
-            requires_check_and_set: None,
-            delete_after: None,
-            custom_metadata: Some(custom_metadata),
         });
         match updated {
             None => changed_secret(self.replica.change(command, audit).await?),

@@ -19,7 +19,7 @@ pub use self::findings::{BrokenEnvironment, BrokenReference, listed, refusal};
 pub use self::stack::{Basis, OpenedStack, Stack, stacks, stacks_in};
 use super::Secrets;
 use super::expiring::enabled_mount;
-use super::resolved::Survey;
+use super::resolved::{SOURCE_SECRETS_MAX, Survey};
 use crate::error::AppError;
 use crate::keys::envelope::Envelopes;
 use crate::ports::View;
@@ -39,6 +39,8 @@ pub struct Check<'a> {
     /// Whether a changed environment has more than one secret.
     spans_secrets: bool,
     resolved_bytes: usize,
+    /// The sources and names of the variables with references that the stacks so far inherit and don't override.
+    inherited: HashSet<(String, String)>,
 }
 
 impl Secrets {
@@ -50,7 +52,14 @@ impl Secrets {
 
 impl<'a> Check<'a> {
     fn new(replica: &'a Replica, envelopes: &'a Envelopes) -> Check<'a> {
-        Check { replica, envelopes, basis: Basis::default(), spans_secrets: false, resolved_bytes: 0 }
+        Check {
+            replica,
+            envelopes,
+            basis: Basis::default(),
+            spans_secrets: false,
+            resolved_bytes: 0,
+            inherited: HashSet::new(),
+        }
     }
 
     /// Returns the environments and previews that would stop starting if the state `before` became `after`. It examines
@@ -81,6 +90,10 @@ impl<'a> Check<'a> {
                 is.lost.iter().find(|it| is.lost.len() > was.lost.len() && !was.lost.contains(it))
             {
                 broken.push(BrokenEnvironment::without(stack, lost));
+                continue;
+            }
+            if was.secrets <= SOURCE_SECRETS_MAX && is.secrets > SOURCE_SECRETS_MAX {
+                broken.push(BrokenEnvironment::too_large(stack));
                 continue;
             }
             let Some(mount) = enabled_mount(&**before, &stack.name)? else { continue };
@@ -117,7 +130,8 @@ impl<'a> Check<'a> {
 
     /// Resolves `stack` from its sources before and after a change. Returns both results, and the faults that are new.
     ///
-    /// A reference to something that is `provided` is no fault. An old fault counts as new if it `is_rewritten`.
+    /// A reference to something that is `provided` is no fault. An old fault counts as new if it `is_rewritten`. Layers
+    /// must come after the other stacks.
     pub fn new_faults<'s>(
         &mut self,
         stack: &Stack,
@@ -130,10 +144,18 @@ impl<'a> Check<'a> {
         let (after, faults) = self.inspect(&Inputs::new(mount, after), provided)?;
         let known =
             HashSet::<_>::from_iter(known.iter().filter(|it| !is_rewritten(it)).map(Problem::identity));
-        let is_new = |fault: &&Problem| {
-            !known.contains(&fault.identity()) && !(stack.is_layer && is_placeholder(fault, &before))
+        let is_excused = |fault: &Problem| {
+            stack.is_layer
+                && is_placeholder(fault, &before)
+                && self.inherited.contains(&(fault.source.clone(), fault.variable.clone()))
         };
+        let is_new = |fault: &&Problem| !known.contains(&fault.identity()) && !is_excused(fault);
         let faults = faults.iter().filter(is_new).cloned().collect();
+        let templates = after
+            .variables()
+            .iter()
+            .filter(|it| !stack.is_layer && (it.is_broken || !it.references.is_empty()));
+        self.inherited.extend(templates.map(|it| (it.source.to_owned(), it.name.to_string())));
         Ok((before, after, faults))
     }
 
@@ -160,8 +182,8 @@ impl<'a> Check<'a> {
     }
 }
 
-/// A layer may refer to a variable or secret that only the environments which inherit it have, and those are checked
-/// themselves. Losing one that it had `before` remains a fault.
+/// A layer may refer to a variable or secret that only the environments which inherit it have, if one of them uses
+/// that value and so checks it. Losing one that it had `before` remains a fault.
 fn is_placeholder(fault: &Problem, before: &Resolved<'_>) -> bool {
     match &fault.cause {
         Cause::Undefined(name) => before.get(name).is_none(),

@@ -291,11 +291,12 @@ fn record_read(plan: &Plan, reader: EnvironmentReader<'_>, audit: &mut AuditCont
 }
 
 fn not_an_environment(view: &View, name: &SecretName) -> Result<AppError, AppError> {
-    let message = format!("{name} is not an environment or preview of a project");
     Ok(if secrets::exists(&**view, name)? || can_be_undeleted(view, name)? {
-        unresolved(format!("{message}; check the name, or read the secret at its own path"))
+        unresolved(format!(
+            "{name} is not an environment or preview of a project; check the name, or read the secret at its own path"
+        ))
     } else {
-        AppError::missing(message)
+        AppError::NotFound("no environment or preview has this name")
     })
 }
 

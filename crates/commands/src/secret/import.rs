@@ -243,36 +243,31 @@ fn check_unchanged(steps: &[Step], before: &Listing, now: &Listing) -> anyhow::R
     Ok(())
 }
 
-/// A value may refer to one that is written later, so refused steps are repeated for as long as others succeed.
 async fn apply(client: &Client, steps: &[Step], args: &ImportArgs) -> anyhow::Result<()> {
     let count = steps.len();
     let progress = count_bar(count as u64, "secrets");
     let prepare = |client: &Client| args.insist.apply(client).reading_stored(args.merge || args.stored);
-    let mut left = Vec::from_iter(steps);
-    let mut may_defer = count > 1;
-    while !left.is_empty() {
-        let write = async |step: &&Step| match step.apply(client, prepare).await {
-            Err(error) if may_defer && error.has_code(ErrorCode::ForceRequired) => Ok(false),
-            result => result.map(|()| progress.inc(1)).map(|()| true),
-        };
-        let written = bulk::run(&left, write).await.map_err(|BulkError { item: step, error, .. }| {
-            progress.finish_and_clear();
-            let name = &step.name;
-            let succeeded = progress.position();
-            step.explain(error).context(format!(
-                "failed to import {name} ({succeeded} of {count} written; rerun the command to resume)"
-            ))
-        })?;
-        may_defer = written.contains(&true);
-        left = left
-            .into_iter()
-            .zip(written)
-            .filter(|(_, is_written)| !is_written)
-            .map(|(step, _)| step)
-            .collect();
-    }
+    let write = async |step: &Step| step.apply(client, prepare).await.inspect(|()| progress.inc(1));
+    // A value may refer to one that is written later.
+    let refused = bulk::run(steps, async |step| match write(step).await {
+        Err(error) if count > 1 && error.has_code(ErrorCode::ForceRequired) => Ok(Some(step)),
+        result => result.map(|()| None),
+    });
+    let written = match refused.await {
+        Ok(refused) => bulk::run_in_any_order(refused.into_iter().flatten(), &write).await,
+        Err(BulkError { item, error, .. }) => Err((item, error)),
+    };
+    let succeeded = progress.position();
     progress.finish_and_clear();
-    Ok(())
+    written.map_err(|(step, error)| {
+        if succeeded == 0 && error.has_code(ErrorCode::ForceRequired) {
+            return step.explain(error);
+        }
+        let name = &step.name;
+        step.explain(error).context(format!(
+            "failed to import {name} ({succeeded} of {count} written; rerun the command to resume)"
+        ))
+    })
 }
 
 impl From<DialectArg> for Dialect {

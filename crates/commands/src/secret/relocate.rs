@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use anyhow::{bail, ensure};
 use clap::Args;
 use hyperion_vault_api::client::{Client, ClientError, Located};
+use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_api::secrets::SecretMetadata;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
@@ -253,20 +254,22 @@ async fn relocate_all<'a>(
     };
     let failure = |item, error| BulkError { item, error, succeeded: done.borrow().len() };
     let Some((first @ (from, to), rest)) = pairs.split_first() else { return Ok(()) };
-    request(first).await.map_err(|error| failure(first, error))?;
+    match request(first).await {
+        Err(error) if !error.has_code(ErrorCode::ForceRequired) => return Err(failure(first, error)),
+        Ok(()) | Err(_) => {}
+    }
     // A secret that cannot leave its mount may depend on a later one, which must then stay too.
     let may_change_mount = FullPath::is_full(from) || FullPath::is_full(to);
     if !may_change_mount
         && let Err(failed) = bulk::run(rest, &request).await
         // A secret takes several KMS calls, so concurrent requests can use up a quota without finishing any.
         && !bulk::is_kms_failure(&failed.error)
+        && !failed.error.has_code(ErrorCode::ForceRequired)
     {
         return Err(failure(failed.item, failed.error));
     }
-    for item in rest.iter().filter(|(from, _)| !done.borrow().contains(from)) {
-        request(item).await.map_err(|error| failure(item, error))?;
-    }
-    Ok(())
+    let left = Vec::from_iter(pairs.iter().filter(|(from, _)| !done.borrow().contains(from)));
+    bulk::run_in_any_order(left, &request).await.map_err(|(item, error)| failure(item, error))
 }
 
 async fn relocate_one(

@@ -52,7 +52,8 @@ pub(super) fn with_problems<'a>(
             results.push((position, bytes, expanded.references.clone()));
         }
     }
-    let problems = expander.into_problems();
+    let bytes_left = TOTAL_BYTES_MAX.saturating_sub(expander.total_bytes);
+    let mut problems = expander.into_problems();
     for (position, bytes, references) in results {
         let Some(variable) = merged.values.variables.get_mut(position) else { continue };
         variable.references = references;
@@ -65,7 +66,7 @@ pub(super) fn with_problems<'a>(
             None => variable.is_broken = true,
         }
     }
-    (merged.into_values(), problems)
+    (merged.into_values(bytes_left, &mut problems), problems)
 }
 
 /// Returns the text if there is anything to expand in it.
@@ -77,7 +78,7 @@ pub(super) fn template(bytes: &[u8], treatment: Treatment) -> Option<&str> {
 }
 
 /// The most bytes that a text takes in a response, where a control character can take six.
-fn json_bytes(text: &[u8]) -> usize {
+pub(super) fn json_bytes(text: &[u8]) -> usize {
     let bytes_of = |byte: &u8| match byte {
         b'"' | b'\\' | b'\n' => 2,
         0..0x20 => 6,

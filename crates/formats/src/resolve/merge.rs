@@ -230,11 +230,17 @@ impl<'a> Merged<'a> {
     }
 
     /// Gives an overridden spelling the value that replaced it, so that a program which looks for that key finds it.
-    pub(super) fn into_values(mut self) -> Resolved<'a> {
+    ///
+    /// Each one is a copy, of which there can be `bytes_max` in all.
+    pub(super) fn into_values(mut self, mut bytes_max: usize, problems: &mut Vec<Problem>) -> Resolved<'a> {
         for (name, position) in self.aliases {
-            if let Some(winner) = self.values.variables.get(position).cloned() {
-                self.values.set(Variable { name, ..winner });
-            }
+            let Some(winner) = self.values.variables.get(position) else { continue };
+            let Some(left) = bytes_max.checked_sub(expand::json_bytes(winner.bytes())) else {
+                problems.push(Problem::of_field(&name, winner.source, Cause::TooLargeInTotal));
+                break;
+            };
+            bytes_max = left;
+            self.values.set(Variable { name, ..winner.clone() });
         }
         self.values
     }

@@ -53,7 +53,7 @@ pub(super) async fn sources(
     let Some(reader) = environment_reader(reader, &mount, call) else { return Ok(None) };
     let sources = match secrets.read_sources(reader, permit.name_for(Operation::Read)?, &mut call.audit).await
     {
-        Err(AppError::Rejected(ErrorCode::Unresolved | ErrorCode::NotFound, _)) => return Ok(None),
+        Err(AppError::Rejected(ErrorCode::Unresolved, _) | AppError::NotFound(_)) => return Ok(None),
         sources => sources?,
     };
     let environment = requested(projects, || sources.view.clone(), permit, &call.headers)?;

@@ -8,7 +8,7 @@ use hyperion_vault_formats::resolve::Problem;
 
 use super::Stack;
 use crate::error::AppError;
-use crate::secrets::resolved::Source;
+use crate::secrets::resolved::{SOURCE_SECRETS_MAX, Source};
 
 /// The most findings that one message names.
 const LISTED_MAX: usize = 5;
@@ -41,7 +41,12 @@ impl BrokenEnvironment {
     }
 
     pub(super) fn too_large(stack: &Stack) -> BrokenEnvironment {
-        BrokenEnvironment::whole(stack, "its sources would be too large to resolve".to_owned())
+        BrokenEnvironment::whole(
+            stack,
+            format!(
+                "its sources would be too large to resolve, which takes at most {SOURCE_SECRETS_MAX} secrets"
+            ),
+        )
     }
 
     fn whole(stack: &Stack, message: String) -> BrokenEnvironment {

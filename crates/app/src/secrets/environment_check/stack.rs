@@ -22,7 +22,7 @@ pub struct Stack {
     pub name: SecretName,
     pub sources: Vec<Source>,
     /// Whether another environment of its project inherits it.
-    pub(super) is_layer: bool,
+    pub is_layer: bool,
     /// Stays the same when it is renamed.
     pub(super) id: String,
 }
@@ -47,7 +47,8 @@ impl Stack {
     }
 }
 
-/// Returns the environments of all projects that may use one of the secrets or folders `names`, each followed by its previews.
+/// Returns the environments of all projects that may use one of the secrets or folders `names`, and their previews.
+/// Layers come last.
 pub fn stacks(view: &View, grants: &GrantVerifier, names: &[SecretName]) -> Result<Vec<Stack>, AppError> {
     let is_named =
         |path: &SecretName| names.iter().any(|name| is_within(name, path) || is_within(path, name));
@@ -58,10 +59,11 @@ pub fn stacks(view: &View, grants: &GrantVerifier, names: &[SecretName]) -> Resu
             stacks.extend(stacks_in(view, grants, project, is_named)?);
         }
     }
+    stacks.sort_by_key(|stack| stack.is_layer);
     Ok(stacks)
 }
 
-/// Like [`stacks`], for one project, which need not be stored.
+/// Like [`stacks`], for one project, which need not be stored. Each environment is followed by its previews.
 pub fn stacks_in(
     view: &View,
     grants: &GrantVerifier,

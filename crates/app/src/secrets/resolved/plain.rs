@@ -238,8 +238,7 @@ impl Secrets {
                     |key: &&&str| variable_for_key(key).is_some_and(|it| inherited.contains(&*it));
                 if let Some(key) = removed.iter().find(is_inherited) {
                     return Err(AppError::Invalid(format!(
-                        "{name} only inherits {key}, so it cannot be removed here; remove it from {}, or override it",
-                        source.name
+                        "{name} only inherits {key}, so it cannot be removed here; remove it from its layer, or override it"
                     )));
                 }
             }

@@ -36,6 +36,8 @@ pub struct Plan {
     /// Covers everything that decides the variables. It says nothing about their values.
     pub(super) digest: [u8; 32],
     is_preview: bool,
+    /// Whether it is an ordinary secret beside the previews.
+    is_unrecorded: bool,
     project_updated_at: Timestamp,
     made_at: Timestamp,
 }
@@ -57,7 +59,11 @@ impl Plan {
         let Some((environment, preview)) = environment_named(project, name) else { return Ok(None) };
         let sources = sources(view, grants, project, environment, preview)?.into_iter();
         let listed = sources.map(|source| Listed::of(view, source, now)).collect::<Result<Vec<_>, _>>()?;
+        let own = listed.last().and_then(|own| own.members.first());
+        let is_recorded =
+            own.is_some_and(|own| environment.previews().iter().any(|it| it.map.is(&own.secret)));
         Ok(Some(Plan {
+            is_unrecorded: preview.is_some() && !is_recorded,
             digest: digest(&listed),
             listed,
             has_references: OnceLock::new(),
@@ -101,10 +107,10 @@ impl Plan {
         })
     }
 
-    /// Whether the stored form may be less than the whole. The other secrets beside previews are no previews.
+    /// Whether the stored form may be less than the whole.
     pub(super) fn may_be_composed(&self) -> bool {
         let is_map = self.own_secret().map(|member| member.secret.format == SecretFormat::Map);
-        if is_map == Some(false) || (self.is_preview && is_map.is_none()) {
+        if is_map == Some(false) || self.is_unrecorded {
             return false;
         }
         self.listed.len() > 1

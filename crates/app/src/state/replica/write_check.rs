@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::project::Project;
 use hyperion_vault_core::state::command::Conditional;
@@ -18,6 +19,7 @@ use hyperion_vault_core::state::{
     Command, Effect, Outcome, Overlay, RawRow, Refusal, Rows, StorageFault, WHOLE_ENVIRONMENTS_SINCE,
     preview_on, scan_changed,
 };
+use tokio::sync::MutexGuard;
 
 use super::request::{self, Basis};
 use super::{ChangeError, Replica};
@@ -54,12 +56,22 @@ impl Replica {
     /// Returns the state that `commands` would make of `view`.
     pub fn view_after(&self, view: &View, commands: &[Command]) -> Result<View, ChangeError> {
         let mut overlay = Overlay::over(&**view);
-        for command in commands {
-            if let Outcome::Refused(refusal) = preview_on(command, self.clock.now(), &mut overlay)? {
+        let keys = self.grants()?.keys_for(InternalCall, &**view)?;
+        for mut command in commands.iter().cloned() {
+            // A record that is stored unsealed counts as altered.
+            if keys.ring.is_some() && command.is_sensitive() {
+                command.seal(&*keys, &overlay)?;
+            }
+            if let Outcome::Refused(refusal) = preview_on(&command, self.clock.now(), &mut overlay)? {
                 return Err(refusal.into());
             }
         }
         Ok(Arc::new(Previewed { changes: overlay.into_changes().collect(), base: View::clone(view) }))
+    }
+
+    /// Keeps this node's other writes to environments from overtaking a check.
+    pub async fn lock_exclusive_writes(&self) -> MutexGuard<'_, ()> {
+        self.lock(&self.exclusive_lock).await
     }
 
     pub(super) async fn check_and_propose(
@@ -74,7 +86,7 @@ impl Replica {
                 return self.audit_and_propose(command, audit).await;
             };
             if lock.is_none() {
-                lock = Some(self.lock(&self.exclusive_lock).await);
+                lock = Some(self.lock_exclusive_writes().await);
                 if revision != meta::settings_revision(&*self.view())? {
                     continue;
                 }

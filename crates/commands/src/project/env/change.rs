@@ -19,7 +19,7 @@ use super::layers::read_stored;
 use crate::failure::{is_denied, lacks_route, with_hint, with_upgrade_hint};
 use crate::http_status::NOT_FOUND;
 use crate::output::{self, Format, printable, report_error};
-use crate::project::Project;
+use crate::project::{Project, is_restricted};
 
 /// The limit of Linux for a variable with its name. The machine that makes a change need not be the one that runs the program.
 const VARIABLE_BYTES_MAX: usize = 128 * 1024;
@@ -341,13 +341,18 @@ pub(super) fn refusal(error: ClientError) -> anyhow::Error {
     }
 }
 
-/// Names the new variables that are too large for `run`, unless the project file passes them as files.
+/// Names the new variables that `run` refuses. The server knows neither the project file, nor a project that is only in it.
 fn refused_by_run(project: &Project, edits: &[VariableEdit]) -> anyhow::Result<Vec<String>> {
     let mut objections = Vec::new();
     for VariableEdit { map, name, value, to, .. } in edits {
         let Some(key) = to.as_ref().or(name.as_ref().filter(|_| value.is_some())) else { continue };
         let Some(name) = variable_for_key(key) else { continue };
         let text = value.as_ref().map(text_of).transpose()?;
+        if is_restricted(&name, text.as_ref().map(|text| text.as_str())) {
+            objections.push(format!(
+                "{name} can run code or redirect a token, so `run` refuses {map} unless you add --env {name}={map}#{key}"
+            ));
+        }
         let is_file = project.files.iter().any(|file| file.name == name);
         if !is_file && text.is_some_and(|text| name.len() + text.len() + "=\0".len() > VARIABLE_BYTES_MAX) {
             objections.push(format!(

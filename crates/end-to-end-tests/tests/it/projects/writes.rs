@@ -74,6 +74,62 @@ async fn each_way_to_stop_production_is_refused_unless_the_caller_insists() {
 }
 
 #[tokio::test]
+async fn a_change_of_the_project_is_checked_too_and_raises_no_alarm() {
+    let vault = Vault::start(&[]);
+    let admin = Caller::shop_in(&vault, "secret").await;
+    admin.send("PATCH secrets/shop/prod", json!({"BY_PATH": "${shop/base#HOST}"}), 200).await;
+    for (route, body) in [
+        ("layers", json!({"environments": ["prod"], "remove": ["base"]})),
+        ("delete", json!({"environment": "base"})),
+        ("rename", json!({"environment": "base", "to": "common"})),
+    ] {
+        assert_mentions(
+            &admin.send(&format!("POST @/shop/{route}"), body, 400).await,
+            "it would break shop/prod",
+        );
+    }
+    assert!(starts(&vault, "shop"));
+    assert!(!vault.log().contains("altered"), "{}", vault.log());
+}
+
+#[tokio::test]
+async fn a_layer_may_lack_only_what_an_inheriting_environment_supplies() {
+    let vault = Vault::start(&[]);
+    let admin = Caller::shop_in(&vault, "secret").await;
+    admin.send("PATCH secrets/shop/base", json!({"LOGIN": "${PASSWORD}"}), 200).await;
+    let overridden = admin.send("PATCH secrets/shop/base", json!({"URL": "${TYPO}"}), 400).await;
+    assert_mentions(&overridden, "it would break shop/base");
+}
+
+#[tokio::test]
+async fn the_secrets_of_a_folder_are_checked_as_its_variables() {
+    let vault = Vault::start(&[]);
+    let admin = Caller::admin(&vault);
+    let kept = json!({"variable_case": "keep"});
+    for (name, value) in [("port", "1"), ("db/apiKey", "key"), ("db/url", "${apiKey}")] {
+        let secret = json!({"name": format!("shop/prod/{name}"), "kind": "manual", "value": value});
+        admin.send("POST secrets", secret, 201).await;
+    }
+    admin.send("PUT secrets/shop/prod/db/apiKey", json!({"custom_metadata": kept}), 200).await;
+    admin.send("PUT @/shop", json!({"adopt": true}), 200).await;
+    admin.send("POST @/shop/settings", json!({"expand": true}), 200).await;
+    let renaming = json!({"value": "other", "custom_metadata": {"variable_case": "upper"}});
+    admin.send("PUT secrets/shop/prod/db/apiKey", renaming, 400).await;
+    assert_eq!(admin.variables(PROD).await["URL"], "key");
+
+    // The secret that the other one needs comes first in the folder.
+    for (line, succeeds) in [
+        ("secret delete shop/prod/ --yes", false),
+        ("secret mv shop/prod/db/ attic/db/", true),
+        ("secret cp attic/db/ shop/prod/db/", true),
+        ("secret delete shop/prod/db/ --forever --yes", true),
+    ] {
+        assert_eq!(cli(&vault, line), succeeds, "{line}");
+    }
+    assert_eq!(admin.variables(PROD).await, json!({"PORT": "1"}));
+}
+
+#[tokio::test]
 async fn a_refusal_names_no_variable_of_an_environment_that_the_writer_may_not_read() {
     let vault = Vault::start(&[]);
     let writer = Caller::shop_in(&vault, "secret").await.holder("shop-base").await;
@@ -104,6 +160,12 @@ async fn references_cannot_grow_past_the_limit_as_json() {
     let admin = Caller::shop_in(&vault, "secret").await;
     let large = json!({"A": "\u{1}".repeat(1_000), "B": "${A}".repeat(1_000), "C": "${B}"});
     assert_mentions(&admin.send("PATCH secrets/shop/prod", large, 400).await, "bytes in total");
+
+    // Each spelling that a layer has gets a copy of the value.
+    let spellings = Value::from_iter("-./:+=,;!?".chars().map(|mark| (format!("A{mark}B"), "1")));
+    admin.send_with(&[INSIST], "PATCH secrets/shop/base", spellings, 200).await;
+    admin.send_with(&[INSIST], "PATCH secrets/shop/prod", json!({"A_B": "x".repeat(900_000)}), 200).await;
+    assert_mentions(&admin.get(PROD, 400).await, "bytes in total");
 }
 
 /// Takes some seconds, because it starts a program after every accepted write.
@@ -176,8 +238,12 @@ fn random_write(rng: &mut Rng) -> (String, Value) {
 
 /// Whether `run` starts a program with the project's production.
 fn starts(vault: &Vault, project: &str) -> bool {
+    cli(vault, &format!("run --in {project} -e prod -- /bin/true"))
+}
+
+fn cli(vault: &Vault, line: &str) -> bool {
     let mut command = std::process::Command::new(executable::path());
     command.env_clear().current_dir(vault.home()).env("HOME", vault.home());
     command.env("VAULT_ADDR", format!("http://{}", vault.address())).env("VAULT_TOKEN", ADMIN);
-    command.args(["run", "--in", project, "-e", "prod", "--", "/bin/true"]).output().unwrap().status.success()
+    command.args(line.split(' ')).output().unwrap().status.success()
 }
