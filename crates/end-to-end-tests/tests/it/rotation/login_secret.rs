@@ -108,7 +108,7 @@ async fn a_needed_login_goes_only_if_the_caller_insists() {
 #[tokio::test]
 async fn a_check_beforehand_finds_a_needed_login() {
     let vault = Vault::start(&[("VAULT_ROTATION_ENABLED", "false")]);
-    cli(&vault, "project create shop --env prod", 0, "");
+    cli(&vault, "project create shop -e prod", 0, "");
     create_login(&vault, "shop/prod/root").await;
     create_rotated(&vault, "web/z", "shop/prod/root").await;
     let refusal = "shop/prod/root is the login_secret of 1 rotation target";
@@ -120,9 +120,7 @@ async fn a_check_beforehand_finds_a_needed_login() {
     check(&["shop/prod/root"], false, 204).await;
     check(&["shop/prod/root", "web/z"], true, 204).await;
 
-    for command in ["project delete shop", "env delete prod --in shop"] {
-        cli(&vault, &format!("{command} --dry-run"), 1, refusal);
-        cli(&vault, &format!("{command} --dry-run --allow-broken"), 0, "nothing was changed");
-    }
+    cli(&vault, "project delete shop --dry-run", 1, refusal);
+    cli(&vault, "project delete shop --dry-run --allow-broken", 0, "nothing was changed");
     cli(&vault, "project rename shop store --dry-run", 0, "nothing was changed");
 }

@@ -112,7 +112,7 @@ async fn deleting_a_folder_warns_of_rotations_that_the_user_cannot_see() {
     let rotated = json!({"name": "billing", "kind": "automatic", "username": "app", "password": "p",
         "rotation_interval_secs": 86_400, "target": target});
     admin.api.json(&format!("POST /v1/secrets {rotated}")).await;
-    tab.press("", &[]).await.expect(409, "fail to rotate").shows("1 other secret").lacks("billing");
+    tab.press("", &[]).await.expect(409, "their database settings: 1 other secret.").lacks("billing");
     admin.api.json("GET /v1/secrets/db/login").await;
     tab.press("", &[]).await.shows("Restore");
 }
