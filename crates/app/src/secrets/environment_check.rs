@@ -27,7 +27,7 @@ use crate::state::replica::{Replica, WriteCheck, request};
 
 /// How much one check may resolve, so that no writer can keep a node busy.
 const RESOLVED_BYTES_MAX: usize = 256 << 20;
-/// What a variable counts besides its value.
+/// What a variable counts besides its value, and what each `$` counts, because a reference can expand to nothing.
 const VARIABLE_BYTES: usize = 256;
 
 /// One check, which may cover many environments.
@@ -164,6 +164,9 @@ impl<'a> Check<'a> {
         inputs: &Inputs<'s>,
         provided: &[&str],
     ) -> Result<(Resolved<'s>, Vec<Problem>), AppError> {
+        let stored =
+            inputs.sources.iter().flat_map(|source| &source.secrets).flat_map(|it| it.content.primary());
+        self.resolved_bytes += VARIABLE_BYTES * stored.filter(|byte| **byte == b'$').count();
         let (resolved, mut faults) = inspect(inputs, provided);
         faults.extend(resolved.restricted());
         self.resolved_bytes +=

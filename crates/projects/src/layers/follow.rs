@@ -154,7 +154,8 @@ impl Planner<'_, '_> {
             let mut layers = Vec::new();
             for layer in environment.layers() {
                 let old = before.environment_at(&layer.path).filter(|_| layer.project == before.id);
-                let old = old.filter(|old| is_own || old.is_shared_with(&project.id));
+                // An indirect layer must keep the name under which the other layer lists it, even while it is withdrawn.
+                let old = old.filter(|old| is_own || layer.is_indirect() || old.is_shared_with(&project.id));
                 let new = old.zip(after).and_then(|(old, after)| {
                     after.path_of(&after.environment_with(before.id_of(old))?.name).ok()
                 });

@@ -37,3 +37,12 @@ async fn edits_that_search_a_large_map_are_limited() {
         assert_mentions(&shop.0.send(CHANGES, request, 400).await, "split it into smaller changes");
     }
 }
+
+/// Regression test: references that expand to nothing cost nothing in the check's budget, in each environment again.
+#[tokio::test]
+async fn the_references_that_a_check_follows_are_limited() {
+    let vault = start();
+    let shop = Shop::create(&vault).await;
+    let edits = [set("base", "A", &"$${".repeat(300_000))];
+    assert_mentions(&shop.change(&edits, 400).await, "too much to check");
+}

@@ -73,7 +73,7 @@ fn each_indirect_layer_needs_the_consent_of_its_owners() {
     cy.ok(INHERIT);
 
     // Ada does not manage the worker, so she must say that she shares another environment with it.
-    ada.piped("env set KEY --in shop -e dev", "from-dev", 0, "");
+    admin.piped("env set KEY --in shop -e dev", "from-dev", 0, "");
     let extend = "project layer shop -e prod --add dev --yes";
     ada.expect(extend, 1, "`hyperion-vault project share shop -e dev --with worker`");
     job.expect("secret get shop/dev", 4, "");
@@ -105,7 +105,7 @@ fn inheriting_environments_follow_a_layer_and_keep_what_they_added() {
         "removed layer shop/dev from worker/prod",
     );
     assert_eq!(layers(&admin, "worker"), "shop/base shop/prod");
-    ada.ok("env undo --in shop -e prod --yes");
+    admin.ok("env undo --in shop -e prod --yes");
     assert_eq!(layers(&admin, "worker"), "(shop/dev) shop/base shop/prod");
 }
 
@@ -151,27 +151,44 @@ fn cycles_clashing_logins_and_too_many_layers_are_refused() {
 }
 
 #[test]
-fn adding_a_layer_again_repairs_a_list_that_is_not_flat() {
+fn a_withdrawn_indirect_layer_follows_its_rename() {
     let vault = start();
+    let [admin, ada, _] = shop(&vault);
+    worker(&admin, &ada);
+    ada.ok(ADD);
+    admin.ok(INHERIT);
+    ada.ok("project share shop -e base --withdraw worker --yes");
+    ada.ok("env rename base common --in shop --yes");
+    ada.ok("project share shop -e common --with worker --yes");
+    assert_eq!(layers(&admin, "worker"), "(shop/common) shop/prod");
+}
+
+fn start_before_upgrade() -> Vault {
+    let level = FEATURE_FLOOR.to_string();
+    Vault::start(&[("VAULT_READ_AUTH", "token"), ("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", &level)])
+}
+
+#[test]
+fn adding_a_layer_again_repairs_a_list_that_is_not_flat() {
+    let vault = start_before_upgrade();
     let [admin, ada, _] = shop(&vault);
     let cy = worker(&admin, &ada);
     ada.ok(ADD);
     admin.ok(INHERIT);
-    // The worker is not told the new name of a layer that it has lost.
+    // The worker is not told the new name of a direct layer that it has lost.
     ada.ok("project share shop -e base --withdraw worker --yes");
     ada.ok("env rename base common --in shop --yes");
     ada.ok("project share shop -e common --with worker --yes");
+    cy.ok("project layer worker -e prod --remove shop/base --yes");
     assert_eq!(layers(&admin, "worker"), "shop/prod");
 
     cy.ok(INHERIT);
-    assert_eq!(cy.ok("env get KEY --in worker -e prod"), "from-base");
+    assert_eq!(admin.ok("env get KEY --in worker -e prod"), "from-base");
 }
 
 #[test]
 fn during_an_upgrade_the_layers_of_a_layer_are_added_as_direct_ones() {
-    let level = FEATURE_FLOOR.to_string();
-    let vault =
-        Vault::start(&[("VAULT_READ_AUTH", "token"), ("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", &level)]);
+    let vault = start_before_upgrade();
     let [admin, ada, bob] = shop(&vault);
     ada.ok("project layer shop -e prod --add dev --yes");
     ada.ok("project layer shop -e dev --add base --yes");

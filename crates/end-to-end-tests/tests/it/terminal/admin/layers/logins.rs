@@ -226,7 +226,7 @@ fn an_own_login_survives_copies_deletion_and_renames_of_its_environment() {
 
     ada.ok("env delete prod --in shop --yes");
     ada.ok("project share shop/postgres --withdraw shop --yes");
-    ada.expect("env undelete prod --in shop --yes", 0, "no longer shared: shop/postgres");
+    ada.expect("env undelete prod --in shop --allow-broken", 0, "no longer shared: shop/postgres");
     bob.expect("secret get shop/postgres", 4, "");
 
     // These roles outlive their project, where no withdrawal would find them.
