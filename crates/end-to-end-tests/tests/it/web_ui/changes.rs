@@ -237,7 +237,8 @@ async fn removal_of_a_referenced_secret_or_a_login_layer_is_refused() {
             .expect(409, warning);
         tab.api.json(&format!("GET /v1/secrets/{folder}/{name}")).await;
     }
-    tab.open("/ui/move-folder/wiki/dev/db/").await.press("", &[("to", "wiki/dev/pg")]).await.shows("moved");
+    tab.open("/ui/move-folder/wiki/dev/db/").await.press("", &[("to", "wiki/dev/pg")]).await;
+    assert_eq!(read_secret(&vault, "wiki/dev/pg/HOST").await, "h");
     // The layer still defines it.
     tab.open("/ui/secrets/wiki/dev/ZONE").await.press("do=delete", &[]).await.shows("deleted");
     let token = token_with_permissions(&vault, "reader", &[("read", "db/*"), ("read", "wiki/dev/*")]).await;
