@@ -436,12 +436,11 @@ impl Client {
             request = request.header(AUTHORIZATION, authorization.clone());
         }
         if self.on_environment.is_some() {
-            request = request.header(LAYERS_HEADER, LAYERS_VERSION);
+            request = request
+                .header(LAYERS_HEADER, LAYERS_VERSION)
+                .header(SOURCES_HEADER, self.reads_sources.to_string());
         } else if self.reads_stored {
             request = request.header(LAYERS_HEADER, STORED_FORM);
-        }
-        if self.reads_sources {
-            request = request.header(SOURCES_HEADER, "true");
         }
         if self.allows_broken {
             request = request.header(ALLOW_BROKEN_HEADER, "true");

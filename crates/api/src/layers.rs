@@ -17,7 +17,9 @@ pub const LAYERS_VERSION: &str = "2";
 /// The value of [`LAYERS_HEADER`] that selects the stored form of an environment, for reads and for writes.
 pub const STORED_FORM: &str = "stored";
 
-/// Asks, beside [`LAYERS_HEADER`], for all secrets that supply an environment, from one state. If the response has this
+/// With any value, says that the client understands [`EnvironmentRecord::expanded`].
+///
+/// With `true`, asks beside [`LAYERS_HEADER`] for all secrets that supply an environment, from one state. If the response has this
 /// header too, its body is a list of them, and the header has a [`SourceList`] as JSON.
 pub const SOURCES_HEADER: &str = "x-vault-sources";
 

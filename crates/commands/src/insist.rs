@@ -34,14 +34,17 @@ impl Insist {
     }
 
     /// Like [`Insist::check`], for the deletion or move of `names`, which are in the secret or folder `tree`.
+    /// `to_mount` is the destination of a move.
     pub(crate) async fn check_removal(
         self,
         client: &Client,
         tree: &str,
         names: impl Iterator<Item = &str>,
+        to_mount: Option<&str>,
     ) -> anyhow::Result<()> {
         let at = client.locate(tree).await.map_err(with_hint)?;
         let removals = names.map(|name| name.strip_prefix(at.root()).unwrap_or(name).to_owned()).collect();
-        self.check(at.client(), &ChangeRequest { removals, ..ChangeRequest::default() }).await
+        let leaves_mount = to_mount != Some(at.client().mount());
+        self.check(at.client(), &ChangeRequest { removals, leaves_mount, ..ChangeRequest::default() }).await
     }
 }

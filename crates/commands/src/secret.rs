@@ -336,7 +336,7 @@ async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
         false => format!("{message} will be deleted. You can restore it with `secret undelete`."),
     };
     if *dry_run || !yes || is_folder {
-        insist.check_removal(&client, name, names.iter().map(String::as_str)).await?;
+        insist.check_removal(&client, name, names.iter().map(String::as_str), None).await?;
     }
     if *dry_run {
         if !is_folder && find_secret(&client, name).await?.is_none() {

@@ -375,6 +375,13 @@ impl Snapshot {
         serde_json::json!([self.sources.expand, prefixes, versions]).to_string()
     }
 
+    /// Whether references in this secret are expanded only because it is inherited from a project that expands them.
+    pub(crate) fn is_expanded_elsewhere(&self, secret: &str) -> bool {
+        let mut foreign =
+            self.plan.environments.iter().filter(|it| !it.record.expand).flat_map(Recorded::expanded_names);
+        foreign.any(|name| name == secret || (name.ends_with('/') && secret.starts_with(&name)))
+    }
+
     /// Returns every secret that was read.
     pub(crate) fn stored(&self) -> impl Iterator<Item = &SecretMaterial> {
         self.secrets.secrets().map(|(_, secret)| secret)

@@ -78,7 +78,7 @@ pub(crate) async fn read(secrets: &Secrets, projects: &Projects, call: &mut Call
     }
     let merges = call.headers.get(LAYERS_HEADER).is_some_and(|value| value == LAYERS_VERSION);
     if merges
-        && call.headers.contains_key(SOURCES_HEADER)
+        && call.headers.get(SOURCES_HEADER).is_some_and(|value| value == "true")
         && version.is_none()
         && matches!(part, request::Part::Whole)
         && let Some(response) =

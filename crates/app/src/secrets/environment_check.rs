@@ -19,7 +19,7 @@ pub use self::findings::{BrokenEnvironment, BrokenReference, listed, refusal};
 pub use self::stack::{Basis, OpenedStack, Stack, stacks, stacks_in};
 use super::Secrets;
 use super::expiring::enabled_mount;
-use super::resolved::{SOURCE_SECRETS_MAX, Survey};
+use super::resolved::{Form, SOURCE_SECRETS_MAX, Source, Survey};
 use crate::error::AppError;
 use crate::keys::envelope::Envelopes;
 use crate::ports::View;
@@ -86,10 +86,16 @@ impl<'a> Check<'a> {
                 continue;
             }
             self.spans_secrets |= is.secrets.max(was.secrets) > 1;
-            if let Some(lost) =
-                is.lost.iter().find(|it| is.lost.len() > was.lost.len() && !was.lost.contains(it))
-            {
+            if let Some(lost) = is.lost.first().filter(|_| was.lost.is_empty()) {
                 broken.push(BrokenEnvironment::without(stack, lost));
+                continue;
+            }
+            let was_folder = |map: &&Source| {
+                earlier.sources.iter().any(|it| it.path == map.path && it.form == Form::Folder)
+            };
+            if let Some(map) = stack.sources.iter().filter(|it| it.form == Form::Map).find(was_folder) {
+                let cause = format!("the secret {0} would take the place of the folder {0}/", map.path);
+                broken.push(BrokenEnvironment::whole(stack, cause));
                 continue;
             }
             if was.secrets <= SOURCE_SECRETS_MAX && is.secrets > SOURCE_SECRETS_MAX {
@@ -106,11 +112,21 @@ impl<'a> Check<'a> {
             }
             let (_, _, faults) =
                 self.new_faults(stack, &mount, [&old.inputs()?, &new.inputs()?], &[], |_| false)?;
-            if !faults.is_empty() {
-                let is_readable = reader.is_some_and(|it| old.is_readable_by(it) && new.is_readable_by(it));
-                let references = faults.iter().filter(|_| is_readable).map(BrokenReference::from).collect();
-                broken.push(BrokenEnvironment { environment: stack.name.clone(), references });
+            if faults.is_empty() {
+                continue;
             }
+            let references = faults.iter().map(BrokenReference::from).collect();
+            let environment = stack.name.clone();
+            broken.push(
+                match [&old, &new].map(|opened| reader.is_some_and(|it| opened.is_readable_by(it))) {
+                    [true, true] => BrokenEnvironment { environment, references },
+                    [true, false] => BrokenEnvironment::whole(
+                        stack,
+                        "a new source, which you may not read yet, does not resolve there".to_owned(),
+                    ),
+                    [false, _] => BrokenEnvironment { environment, references: Vec::new() },
+                },
+            );
         }
         Ok(broken)
     }
@@ -130,8 +146,8 @@ impl<'a> Check<'a> {
 
     /// Resolves `stack` from its sources before and after a change. Returns both results, and the faults that are new.
     ///
-    /// A reference to something that is `provided` is no fault. An old fault counts as new if it `is_rewritten`. Layers
-    /// must come after the other stacks.
+    /// A reference to something that is `provided` is no fault. An old fault counts as new if it `is_rewritten`. The
+    /// stacks must come in their [order](Stack::order).
     pub fn new_faults<'s>(
         &mut self,
         stack: &Stack,
@@ -154,7 +170,7 @@ impl<'a> Check<'a> {
         let templates = after
             .variables()
             .iter()
-            .filter(|it| !stack.is_layer && (it.is_broken || !it.references.is_empty()));
+            .filter(|it| if it.is_broken { !stack.is_layer } else { !it.references.is_empty() });
         self.inherited.extend(templates.map(|it| (it.source.to_owned(), it.name.to_string())));
         Ok((before, after, faults))
     }

@@ -128,7 +128,7 @@ async fn relocate(
             return line(&format!("{to} already exists"));
         }
         if *dry_run && operation == Operation::Move {
-            insist.check_removal(client, from, [from].into_iter()).await?;
+            insist.check_removal(client, from, [from].into_iter(), Some(at.client().mount())).await?;
         }
         if *dry_run {
             ensure!(listed.contains(from), "{from} does not exist, or your token cannot list it");
@@ -165,7 +165,8 @@ async fn relocate(
         None => {}
     }
     if operation == Operation::Move {
-        insist.check_removal(client, &folder, pairs.iter().map(|(from, _)| from.as_str())).await?;
+        let moving = pairs.iter().map(|(from, _)| from.as_str());
+        insist.check_removal(client, &folder, moving, Some(at.client().mount())).await?;
     }
     if *dry_run {
         return preview(client, operation, &pairs).await;

@@ -37,6 +37,13 @@ pub(super) fn requested(
             found.project, found.environment
         )));
     }
+    // The CLI of 0.9.0 would hand out their references as text.
+    if !found.expanded.is_empty() && !headers.contains_key(SOURCES_HEADER) {
+        return Err(AppError::Conflict(format!(
+            "{}/{} inherits from a project that expands references, which this client cannot do; upgrade hyperion-vault",
+            found.project, found.environment
+        )));
+    }
     Ok(Some(found))
 }
 

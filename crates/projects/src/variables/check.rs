@@ -53,7 +53,7 @@ impl Draft<'_> {
         let others = stacks(self.view, &self.variables.projects.grants, &changed)?;
         affected.extend(others.into_iter().filter(|stack| !self.is_own(stack)));
         affected.retain(|stack| changed.iter().any(|name| stack.has(name)));
-        affected.sort_by_key(|stack| stack.is_layer);
+        affected.sort_by_key(Stack::order);
         let mut check = self.variables.projects.secrets.begin_check();
         let mut opened = OpenedStack::default();
         let mut notes = BTreeSet::new();

@@ -49,7 +49,7 @@ impl BrokenEnvironment {
         )
     }
 
-    fn whole(stack: &Stack, message: String) -> BrokenEnvironment {
+    pub(super) fn whole(stack: &Stack, message: String) -> BrokenEnvironment {
         let references = vec![BrokenReference { variable: String::new(), message }];
         BrokenEnvironment { environment: stack.name.clone(), references }
     }

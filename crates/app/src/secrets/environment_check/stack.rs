@@ -1,5 +1,6 @@
 //! Finds the environments that a change affects, and decrypts their sources.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use hyperion_vault_core::error_code::ErrorCode;
@@ -22,7 +23,7 @@ pub struct Stack {
     pub name: SecretName,
     pub sources: Vec<Source>,
     /// Whether another environment of its project inherits it.
-    pub is_layer: bool,
+    pub(super) is_layer: bool,
     /// Stays the same when it is renamed.
     pub(super) id: String,
 }
@@ -38,6 +39,12 @@ impl Stack {
     #[must_use]
     pub fn has(&self, name: &SecretName) -> bool {
         self.sources.iter().any(|source| source.contains(name))
+    }
+
+    /// Puts a layer after the environments that inherit it, which have more sources.
+    #[must_use]
+    pub fn order(&self) -> Option<Reverse<usize>> {
+        self.is_layer.then_some(Reverse(self.sources.len()))
     }
 
     /// Whether references are expanded in its own values.
@@ -59,7 +66,7 @@ pub fn stacks(view: &View, grants: &GrantVerifier, names: &[SecretName]) -> Resu
             stacks.extend(stacks_in(view, grants, project, is_named)?);
         }
     }
-    stacks.sort_by_key(|stack| stack.is_layer);
+    stacks.sort_by_key(Stack::order);
     Ok(stacks)
 }
 

@@ -187,7 +187,7 @@ impl Secrets {
         }
         // Clients take a conflict to mean that the secret exists.
         Err(AppError::Invalid(format!(
-            "{name} has layers or references, and writing its whole map would store what it inherits. Change single \
+            "{name} has layers or references or is a folder, and writing its whole map would store what it inherits. Change single \
              variables with `hyperion-vault env set` or an HTTP PATCH, which needs the capability patch. To read and write \
              its stored form, pass --stored or send the header `X-Vault-Layers: stored`"
         )))

@@ -117,6 +117,11 @@ impl Plan {
             if text_of(&after, name) == text_of(&stored.entries, name) {
                 continue;
             }
+            ensure!(
+                !entry.text().contains("${") || target.expands() || !snapshot.is_expanded_elsewhere(layer),
+                "{name} has a reference that only the project of {layer} expands, so nothing was copied; add that layer \
+                 to {to}, or turn on references with `project edit --expand true`"
+            );
             let mut secrets = snapshot.collections().iter().flat_map(|collection| &collection.secrets);
             if secrets.any(|secret| secret.name == *layer && secret.kind == Kind::Automatic) {
                 warnings.push(format!("{layer} is rotated, and the copy of {name} will not follow it"));

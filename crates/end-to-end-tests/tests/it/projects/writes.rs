@@ -102,6 +102,20 @@ async fn a_layer_may_lack_only_what_an_inheriting_environment_supplies() {
 }
 
 #[tokio::test]
+async fn an_inherited_reference_never_becomes_text() {
+    let vault = Vault::start(&[]);
+    let admin = Caller::shop_in(&vault, "secret").await;
+    admin.create("worker", &["dev", "prod"], 200).await;
+    admin.send("POST @/shop/layers", json!({"environments": ["prod"], "share_with": ["worker"]}), 200).await;
+    admin.send("POST @/worker/layers", json!({"environments": ["prod"], "add": ["shop/prod"]}), 200).await;
+    for (name, succeeds) in [("URL", false), ("HOST", true)] {
+        assert_eq!(cli(&vault, &format!("env copy {name} --in worker --from prod --to dev --yes")), succeeds);
+    }
+    let outdated = admin.send_with(&[(STORED.0, "2")], "GET secrets/worker/prod", Value::Null, 409).await;
+    assert_mentions(&outdated, "upgrade hyperion-vault");
+}
+
+#[tokio::test]
 async fn the_secrets_of_a_folder_are_checked_as_its_variables() {
     let vault = Vault::start(&[]);
     let admin = Caller::admin(&vault);
@@ -120,6 +134,7 @@ async fn the_secrets_of_a_folder_are_checked_as_its_variables() {
     // The secret that the other one needs comes first in the folder.
     for (line, succeeds) in [
         ("secret delete shop/prod/ --yes", false),
+        ("secret cp shop/prod/port shop/prod", false),
         ("secret mv shop/prod/db/ attic/db/", true),
         ("secret cp attic/db/ shop/prod/db/", true),
         ("secret delete shop/prod/db/ --forever --yes", true),

@@ -91,6 +91,10 @@ async fn a_needed_login_goes_only_if_the_caller_insists() {
         assert_eq!(response.headers()["x-vault-error-code"], "force_required", "{request}");
         assert!(response.text().await.unwrap().contains(refusal), "{request}");
     }
+    for command in ["delete db/root", "mv db/root /kv/root", "mv db/ /kv/db/"] {
+        cli(&vault, &format!("secret {command} --dry-run"), 1, refusal);
+    }
+    cli(&vault, "secret mv db/ elsewhere/ --dry-run", 0, "nothing was changed");
     cli(&vault, "secret delete db/ --yes", 1, refusal);
     cli(&vault, "secret mv db/ /kv/db/", 1, refusal);
     assert_eq!(listing(&vault).await, "db/aside db/root web/z>db/root");
