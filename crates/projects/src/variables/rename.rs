@@ -30,7 +30,10 @@ struct Usage {
     /// The key that defines it.
     key: Option<String>,
     refers: bool,
+    /// Whether it defines the new name as another variable.
     has_new_name: bool,
+    /// Whether it has both names with the same value, so that it is ready for the rename.
+    is_prepared: bool,
     /// Why the author cannot rename it there, and what to do instead.
     obstacle: Option<String>,
 }
@@ -43,7 +46,7 @@ struct Spread {
     renamed: BTreeMap<SecretName, String>,
     /// The maps whose references to the variable change.
     rewritten: BTreeSet<SecretName>,
-    /// The sources that would have to change, but cannot.
+    /// The sources that would have to change but cannot, or that use the new name for something else.
     blocked: BTreeMap<SecretName, BrokenEnvironment>,
 }
 
@@ -127,7 +130,7 @@ impl Draft<'_> {
                         spread.usages.insert(source.path.clone(), usage);
                     }
                 }
-                pending.extend(spread.visit(stack, renaming.from));
+                pending.extend(spread.visit(stack, renaming));
             }
         }
         Ok(spread)
@@ -152,11 +155,15 @@ impl Draft<'_> {
         let bytes = bytes_of(&self.load(at).await?.after);
         self.spend(bytes)?;
         let map = self.map(&at.name)?;
+        // A new spelling of the same variable still overrides, and is overridden by, the other spellings.
+        let [key, new_key] = [from, to]
+            .map(|name| map.keys_of(name, false).into_iter().next().filter(|_| variable_of(from) != *to));
+        let [old, new] = [&key, &new_key].map(|key| Some(map.after.get(key.as_ref()?)?.as_json()));
         Ok(Usage {
-            // A new spelling of the same variable still overrides, and is overridden by, the other spellings.
-            key: map.keys_of(from, false).into_iter().next().filter(|_| variable_of(from) != *to),
+            key,
             refers: map.after.iter().any(|(_, value)| renaming.rewrite(&value.to_text(), true).is_some()),
-            has_new_name: !map.keys_of(to, false).is_empty(),
+            has_new_name: new.is_some(),
+            is_prepared: new.is_some() && new == old,
             obstacle,
         })
     }
@@ -175,10 +182,13 @@ impl Draft<'_> {
         let (resolved, _) = inspect(&Inputs::new(renaming.mount, &sources), &[]);
         self.spend(resolved.variables().iter().map(|it| SECRET_COST_BYTES + it.bytes().len()).sum())?;
         let variable = variable_of(renaming.from);
+        let [old, new] = [&*variable, renaming.to]
+            .map(|name| resolved.get(name).filter(|_| variable != renaming.to).map(|it| it.bytes()));
         Ok(Usage {
-            key: (variable != renaming.to && resolved.get(&variable).is_some()).then(|| variable.to_string()),
+            key: old.map(|_| variable.to_string()),
             refers: false,
-            has_new_name: resolved.get(renaming.to).is_some(),
+            has_new_name: new.is_some(),
+            is_prepared: new.is_some() && new == old,
             obstacle: Some(
                 "it is a login or a folder; give the login another prefix, or move the folder's secret"
                     .to_owned(),
@@ -217,7 +227,8 @@ fn lists(stack: &Stack, map: &SecretName) -> bool {
 
 impl Spread {
     /// Adds the sources of an environment that must change because one of them does, and returns the new maps.
-    fn visit(&mut self, stack: &Stack, variable: &str) -> Vec<SecretName> {
+    fn visit(&mut self, stack: &Stack, renaming: &Renaming<'_>) -> Vec<SecretName> {
+        let Renaming { from: variable, to, .. } = *renaming;
         let defines =
             |source: &Source| self.usages.get(&source.path).is_some_and(|usage| usage.key.is_some());
         let lowest = stack.sources.iter().position(|source| self.renamed.contains_key(&source.path));
@@ -227,21 +238,27 @@ impl Spread {
             let Some(usage) = self.usages.get(path) else { continue };
             let key = usage.key.as_ref().filter(|_| position >= lowest && !self.renamed.contains_key(path));
             let refers = usage.refers && *expands && !self.rewritten.contains(path);
-            match &usage.obstacle {
+            let objection = match &usage.obstacle {
                 None if refers || key.is_some() => {
                     self.renamed.extend(key.map(|key| (path.clone(), key.clone())));
                     if refers {
                         self.rewritten.insert(path.clone());
                     }
                     added.push(path.clone());
+                    None
                 }
                 Some(obstacle) if refers || (key.is_some() && !usage.has_new_name) => {
-                    let message = format!("{variable} must be renamed in {path} too, but {obstacle}");
-                    let references = vec![BrokenReference { variable: variable.to_owned(), message }];
-                    let broken = BrokenEnvironment { environment: stack.name.clone(), references };
-                    self.blocked.entry(path.clone()).or_insert(broken);
+                    Some(format!("{variable} must be renamed in {path} too, but {obstacle}"))
                 }
-                None | Some(_) => {}
+                None | Some(_) => None,
+            };
+            let clash = (usage.has_new_name && !usage.is_prepared).then(|| {
+                format!("{path} already has {to}, so one value would replace the other; choose another name")
+            });
+            if let Some(message) = objection.or(clash) {
+                let references = vec![BrokenReference { variable: variable.to_owned(), message }];
+                let broken = BrokenEnvironment { environment: stack.name.clone(), references };
+                self.blocked.entry(path.clone()).or_insert(broken);
             }
         }
         added

@@ -76,3 +76,23 @@ async fn a_rename_does_not_bypass_a_login() {
     assert_mentions(&refused, "PG_PASSWORD must be renamed in db/web too");
     assert_eq!(shop.resolved("prod").await["DSN"], "pg://live");
 }
+
+/// Regression test: the references to one variable silently got the value of the other.
+#[tokio::test]
+async fn a_rename_onto_a_name_of_another_source_is_refused() {
+    let vault = start();
+    let shop = Shop::create(&vault).await;
+    let edits = [set("base", "DB", "db"), set("base", "DSN", "pg://${DB}"), set("prod", "ADDR", "0.0.0.0")];
+    shop.change(&edits, 200).await;
+    let onto_override = [rename("base", "DB", "ADDR")];
+    assert_mentions(&shop.change(&onto_override, 400).await, "shop/prod already has ADDR");
+    assert_mentions(&shop.change(&[rename("prod", "ADDR", "DB")], 400).await, "shop/base already has DB");
+    assert_eq!(shop.resolved("prod").await["DSN"], "pg://db");
+
+    shop.change(&[set("prod", "DB", "live")], 200).await;
+    let writer = shop.holder("shop-base").await;
+    assert_mentions(&writer.change(&onto_override, 400).await, "shop/prod already has ADDR");
+    shop.change(&[set("prod", "ADDR", "live")], 200).await;
+    writer.change(&onto_override, 200).await;
+    assert_eq!(shop.resolved("prod").await["DSN"], "pg://live");
+}
