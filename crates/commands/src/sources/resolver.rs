@@ -142,17 +142,27 @@ impl Recorded {
         }
         if lost.is_unlisted {
             let message = format!(
-                "one of its layers inherits {}, which it does not list; an owner adds that layer again with `project layer`",
+                "one of its layers inherits {}, which it does not list; an owner adds that layer again with `project layer`, \
+                 or if that layer has lost it too, its owners must repair that one",
                 lost.path
             );
             return Err(not_found(&self.name, message));
         }
+        // An indirect layer cannot be removed alone. Those that inherit it are above it.
+        let above = self.record.layers.iter().skip_while(|layer| layer.path != lost.path);
+        let direct = above.filter(|it| !it.is_indirect && it.prefix.is_none());
+        let direct = Vec::from_iter(direct.map(|layer| layer.path.as_str()));
+        let (removed, without) = match direct.as_slice() {
+            _ if !lost.is_indirect => (lost.path.as_str(), "those variables".to_owned()),
+            [only] => (*only, format!("it and {only}, which inherits it")),
+            several => ("LAYER", format!("it and each LAYER among {} that inherits it", several.join(", "))),
+        };
         let command = ShellCommand::new("project layer")
             .arg(&self.project)
             .option("-e", &self.record.environment)
-            .option("--remove", &lost.path);
+            .option("--remove", removed);
         let message = format!(
-            "its layer {} is missing or no longer shared with {}; to go on without those variables, an owner runs `{command}`",
+            "its layer {} is missing or no longer shared with {}; to go on without {without}, an owner runs `{command}`",
             lost.path, self.record.project
         );
         Err(not_found(&self.name, message))

@@ -2,17 +2,20 @@
 //!
 //! Owners add and remove *direct* layers. The *indirect* ones follow from those, and are derived again after every change,
 //! in every project that it reaches. Each needs the same consent as a direct one, because the environment's roles read it.
+//! So a layer passes on only what is still shared with its own project, and only a project's owners can make its
+//! environments inherit more from its own folder.
 
 use std::collections::BTreeSet;
 
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::project::{ENVIRONMENT_LAYERS_MAX, Environment, Layer, Project, ProjectId};
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::WHOLE_ENVIRONMENTS_SINCE;
 use hyperion_vault_core::state::table::meta;
 
-use super::follow::{is_among, repaired_by};
+use super::follow::{insists, is_among, repaired_by};
 use crate::plan::{Planner, parse_environment};
 use crate::{Change, LayersChange, project_argument};
 
@@ -46,18 +49,29 @@ impl Planner<'_, '_> {
         change: &Change,
     ) -> Result<(), AppError> {
         let repaired = repaired_by(change);
-        let mut changed = BTreeSet::from([own]);
+        let keeps_lost = matches!(change, Change::Undelete { .. }) && insists(change);
+        // A project that gains or loses a share passes that on, even if its own lists stay the same.
+        let inheriting = reached(all, &BTreeSet::from([own])).map(|it| it.project.id).collect::<Vec<_>>();
+        let altered = all.iter().filter(|it| !before.contains(it)).map(|it| it.id);
+        let mut changed = BTreeSet::from_iter(altered.chain(inheriting).chain([own]));
         for _ in 0..ROUNDS_MAX {
             let mut lists = Vec::new();
             for new in reached(all, &changed) {
                 let is_repaired = new.project.id == own && is_among(new.environment, repaired);
-                lists.extend(new.relist(new.at(before), is_repaired)?);
+                let is_controlled = new.project.id == own || self.controls(all, &new.path()?)?;
+                let mut list = new.relist(new.at(before), is_repaired, is_controlled)?;
+                if keeps_lost {
+                    list.unshared.clear();
+                }
+                if list.layers != new.environment.layers() || !list.unshared.is_empty() {
+                    lists.push(list);
+                }
             }
             if lists.is_empty() {
                 return self.finish_flattening(before, all, &changed, change);
             }
             for list in lists {
-                self.obtain_consent(all, &list, !repaired.is_empty())?;
+                self.obtain_consent(all, &list, change)?;
                 changed.extend(list.unshared.iter().map(|layer| layer.project).chain([list.project]));
                 if let Some(environment) = environment_mut(all, list.project, &list.path) {
                     environment.set_layers(list.layers);
@@ -72,8 +86,9 @@ impl Planner<'_, '_> {
         &mut self,
         all: &mut [Project],
         list: &Relisted,
-        is_adding: bool,
+        change: &Change,
     ) -> Result<(), AppError> {
+        let is_adding = !repaired_by(change).is_empty();
         let Some(receiver) = all.iter().find(|it| it.id == list.project).map(|it| it.folder.clone()) else {
             return Ok(());
         };
@@ -99,12 +114,17 @@ impl Planner<'_, '_> {
         if commands.is_empty() {
             return Ok(());
         }
-        Err(AppError::Conflict(format!(
+        let message = format!(
             "{} would also inherit the layers of its layers, and not all of those are shared with {receiver}; their owners \
              must first run {}",
             list.path,
             commands.join(" and ")
-        )))
+        );
+        Err(if matches!(change, Change::Undelete { .. }) {
+            AppError::Rejected(ErrorCode::ForceRequired, message)
+        } else {
+            AppError::Conflict(message)
+        })
     }
 
     /// Returns the start of the command that shares or withdraws a layer, unless it is an environment that is gone.
@@ -137,6 +157,7 @@ impl Planner<'_, '_> {
                 ended_logins.extend(logins.map(|login| (new.project.id, login.path.clone())));
             }
             self.add_indirect_steps(had, new)?;
+            self.report_left_out(old, new, change)?;
         }
         for (id, login) in ended_logins {
             let project = all.iter_mut().find(|it| it.id == id);
@@ -184,6 +205,45 @@ impl Planner<'_, '_> {
         Ok(())
     }
 
+    /// Explains why an environment does not get a layer of its layers, without which it cannot start.
+    fn report_left_out(
+        &mut self,
+        old: Option<Inheritor<'_>>,
+        new: Inheritor<'_>,
+        change: &Change,
+    ) -> Result<(), AppError> {
+        let path = new.path()?;
+        let repaired = repaired_by(change);
+        let is_repaired = new.project.folder == *self.permit.folder() && is_among(new.environment, repaired);
+        let known = old.map(|old| old.unlisted()).unwrap_or_default();
+        for direct in new.environment.direct_layers().filter(|it| new.is_in_force(it)) {
+            let Some((owner, environment)) = source(new.all, direct) else { continue };
+            for layer in environment.layers().iter().filter(|it| !new.lists(it)) {
+                let (through, lacking) = (&direct.path, &layer.path);
+                if owner.layer_id(layer, new.all).is_none() {
+                    if is_repaired || old.is_none_or(|old| old.lists(layer)) {
+                        self.warn(format!(
+                            "programs cannot start in {path} until {through} gets its layer {lacking} back, or no longer \
+                             lists it"
+                        ));
+                    }
+                } else if !has(&known, layer) && new.project.contains(lacking) {
+                    let finding = format!(
+                        "only the owners of {} can let {path} inherit {lacking}, so programs could not start there until \
+                         they add {lacking} to it, or add {through} again",
+                        new.project.folder
+                    );
+                    if !repaired.is_empty() && !insists(change) {
+                        let message = format!("nothing was changed, because {finding}");
+                        return Err(AppError::Rejected(ErrorCode::ForceRequired, message));
+                    }
+                    self.warn(finding);
+                }
+            }
+        }
+        Ok(())
+    }
+
     fn add_indirect_steps(&mut self, had: &[Layer], new: Inheritor<'_>) -> Result<(), AppError> {
         let path = new.path()?;
         for layer in had.iter().filter(|layer| layer.is_indirect() && !new.lists(layer)) {
@@ -191,6 +251,9 @@ impl Planner<'_, '_> {
                 "remove",
                 format_args!("layer {} from {path}, which had it indirectly", layer.path),
             );
+            if layer.prefix.is_none() && source(new.all, layer).is_none() {
+                self.warn(format!("{path} loses the variables of {}", layer.path));
+            }
             if layer.prefix.is_none()
                 && layer.project != new.project.id
                 && new.is_in_force(layer)
@@ -207,7 +270,25 @@ impl Planner<'_, '_> {
         for layer in new.environment.layers().iter().filter(|it| it.is_indirect() && !has(had, it)) {
             let through = new.providers_of(layer).next().map(|it| format!(" through {}", it.path));
             self.add_layer_step(layer, format_args!("{path}{}", through.unwrap_or_default()));
+            if !new.is_in_force(layer) {
+                self.warn_about_lost(new, layer)?;
+            }
         }
+        Ok(())
+    }
+
+    /// Names the layers to remove, because an indirect one cannot be removed alone.
+    pub(super) fn warn_about_lost(&mut self, new: Inheritor<'_>, lost: &Layer) -> Result<(), AppError> {
+        let providers = Vec::from_iter(new.providers_of(lost).map(|it| it.path.as_str()));
+        let remedy = if lost.is_indirect() && !providers.is_empty() {
+            format!("{}, or {} is shared again", providers.join(" and the layer "), lost.path)
+        } else {
+            lost.path.to_string()
+        };
+        self.warn(format!(
+            "programs cannot start in {} until its owners remove the layer {remedy}",
+            new.path()?
+        ));
         Ok(())
     }
 }
@@ -247,24 +328,29 @@ impl<'p> Inheritor<'p> {
     }
 
     /// Returns the layers of a layer that is in force.
-    fn layers_of(&self, layer: &Layer) -> &'p [Layer] {
-        if self.is_in_force(layer) { listed_by(self.all, layer) } else { &[] }
+    fn layers_of(&self, layer: &Layer) -> Vec<Layer> {
+        if self.is_in_force(layer) { passed_on_by(self.all, layer) } else { Vec::new() }
     }
 
     /// Returns the direct layers that have `layer`.
     fn providers_of(&self, layer: &Layer) -> impl Iterator<Item = &'p Layer> {
-        self.environment.direct_layers().filter(move |direct| has(self.layers_of(direct), layer))
+        self.environment.direct_layers().filter(move |direct| has(&self.layers_of(direct), layer))
     }
 
     /// Returns the layers of its layers that it does not list. Records of releases before 0.10.0 can lack some.
     fn unlisted(&self) -> Vec<Layer> {
         let nested = self.environment.layers().iter().flat_map(|layer| self.layers_of(layer));
-        nested.filter(|layer| !self.lists(layer)).cloned().collect()
+        nested.filter(|layer| !self.lists(layer)).collect()
     }
 
-    /// Returns its flat list, unless it has that already. The layers that `old` lacked are added only for a repair, so that
-    /// an old record neither gains rights from an unrelated change nor blocks it.
-    fn relist(&self, old: Option<Inheritor<'_>>, is_repaired: bool) -> Result<Option<Relisted>, AppError> {
+    /// Returns its flat list. The layers that `old` lacked are added only for a repair, so that an old record neither gains
+    /// rights from an unrelated change nor blocks it. `is_controlled` says whether the caller manages its project.
+    fn relist(
+        &self,
+        old: Option<Inheritor<'_>>,
+        is_repaired: bool,
+        is_controlled: bool,
+    ) -> Result<Relisted, AppError> {
         let path = self.path()?;
         let skipped = old.filter(|_| !is_repaired).map(|old| old.unlisted()).unwrap_or_default();
         let was_listed = |layer: &Layer| {
@@ -272,12 +358,13 @@ impl<'p> Inheritor<'p> {
             listed.any(|it| is_same(it, layer) && it.project == layer.project)
         };
         let is_new = |layer: &Layer| layer.is_indirect() && !was_listed(layer);
+        let needs_owner = |it: &Layer| !is_controlled && self.project.contains(&it.path) && !was_listed(it);
         let mut layers = Vec::from_iter(self.environment.direct_layers().cloned());
         let mut pending = Vec::from_iter(layers.iter().rev().cloned());
         while let Some(layer) = pending.pop() {
-            let nested = if is_new(&layer) { listed_by(self.all, &layer) } else { self.layers_of(&layer) };
-            let nested = nested.iter().filter(|it| !has(&skipped, it));
-            pending.extend(insert_below(&mut layers, &layer, nested, &path)?);
+            let nested = if is_new(&layer) { passed_on_by(self.all, &layer) } else { self.layers_of(&layer) };
+            let nested = nested.iter().filter(|it| !has(&skipped, it) && !needs_owner(it));
+            pending.extend(insert_below(&mut layers, &layer, nested, &path, is_controlled)?);
             if layers.len() > ENVIRONMENT_LAYERS_MAX {
                 return Err(AppError::Conflict(format!(
                     "an environment can have at most {ENVIRONMENT_LAYERS_MAX} layers, including those of its layers, and \
@@ -287,18 +374,19 @@ impl<'p> Inheritor<'p> {
         }
         let unshared =
             Vec::from_iter(layers.iter().filter(|it| is_new(it) && !self.is_in_force(it)).cloned());
-        let is_changed = layers != self.environment.layers() || !unshared.is_empty();
-        Ok(is_changed.then_some(Relisted { project: self.project.id, path, layers, unshared }))
+        Ok(Relisted { project: self.project.id, path, layers, unshared })
     }
 }
 
 /// Adds to the `layers` of the environment `own` those of `nested` that it lacks, in their order and below `above`, and
-/// returns them. A layer that it has already keeps its place.
+/// returns them. A layer that it has already keeps its place. An error names its other layers only if it `is_controlled`
+/// by the caller.
 fn insert_below<'p>(
     layers: &mut Vec<Layer>,
     above: &Layer,
     nested: impl DoubleEndedIterator<Item = &'p Layer>,
     own: &SecretName,
+    is_controlled: bool,
 ) -> Result<Vec<Layer>, AppError> {
     let mut inserted = Vec::new();
     let mut position = layers.iter().position(|it| it == above).unwrap_or_default();
@@ -318,7 +406,7 @@ fn insert_below<'p>(
             return Err(AppError::Conflict(format!(
                 "{own} would have {}, and through {} also {}; each login needs one prefix of its own, so change a prefix or \
                  remove one of them",
-                describe(other),
+                if is_controlled { describe(other) } else { "a login".to_owned() },
                 above.path,
                 describe(layer)
             )));
@@ -351,9 +439,10 @@ fn source<'p>(all: &'p [Project], layer: &Layer) -> Option<(&'p Project, &'p Env
     Some((project, project.environment_at(&layer.path)?))
 }
 
-/// Returns the layers of a layer, whether or not it is shared.
-fn listed_by<'p>(all: &'p [Project], layer: &Layer) -> &'p [Layer] {
-    source(all, layer).map_or(&[], |(_, environment)| environment.layers())
+/// Returns the layers of a layer, whether or not it is shared, except those that it has lost itself.
+fn passed_on_by(all: &[Project], layer: &Layer) -> Vec<Layer> {
+    let Some((owner, environment)) = source(all, layer) else { return Vec::new() };
+    environment.layers().iter().filter(|it| owner.layer_id(it, all).is_some()).cloned().collect()
 }
 
 fn environment_mut<'p>(

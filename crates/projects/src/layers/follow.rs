@@ -7,9 +7,11 @@
 use std::collections::BTreeSet;
 
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::replica::request;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::project::{AccessLevel, Environment, Layer, Place, Project, Reach};
 
+use super::flat::Inheritor;
 use crate::plan::{Planner, parse_environment};
 use crate::{Change, PutProject};
 
@@ -233,11 +235,11 @@ impl Planner<'_, '_> {
             if is_ended && !change.is_rename {
                 self.warn_about_previews(before, old, "no longer inherits", layer);
             }
-            if is_ended && new.is_some_and(|(_, new)| new.layers().iter().any(|it| it.path == layer.path)) {
-                self.warn(format!(
-                    "programs cannot start in {} until its owners remove the layer {}",
-                    had.own.path, layer.path
-                ));
+            if is_ended
+                && let Some((project, environment)) = new
+                && let Some(lost) = environment.layers().iter().find(|it| it.path == layer.path)
+            {
+                self.warn_about_lost(Inheritor { all: change.all_after, project, environment }, lost)?;
             }
         }
         Ok(())
@@ -296,6 +298,13 @@ pub(super) fn repaired_by(change: &Change) -> &[String] {
         Change::Layers(change) if !change.add.is_empty() => &change.environments,
         _ => &[],
     }
+}
+
+/// Whether the author accepts that an environment can no longer start, or be read.
+pub(super) fn insists(change: &Change) -> bool {
+    request::insists()
+        || matches!(change, Change::Undelete { allow_broken: true, .. })
+        || matches!(change, Change::Layers(change) if change.allow_broken)
 }
 
 pub(super) fn is_among(environment: &Environment, names: &[String]) -> bool {

@@ -1,35 +1,35 @@
-//! Finds the policies and roles that read an environment, but not its new layer. Only the environment's own roles follow its
-//! layers, and a read needs every source, so whoever relies on one of the others would be refused from then on.
+//! Finds the policies and roles that read an environment, but not its new or renamed layer. Only the environment's own roles
+//! follow its layers, and a read needs every source, so whoever relies on one of the others would be refused from then on.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::environment_check::listed;
-use hyperion_vault_app::state::replica::request;
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::policy::{Acl, Action, Operation, Policy, Rule};
-use hyperion_vault_core::project::{Place, Project, ProjectId};
+use hyperion_vault_core::project::{Place, Project, ProjectId, Reach};
 use hyperion_vault_core::state::table::{policies, roles};
 
 use super::flat::{Inheritor, reached};
-use super::follow::reach;
+use super::follow::{insists, reach};
 use crate::Change;
 use crate::holders::Grant;
 use crate::plan::Planner;
 
-/// What a role or policy allows after the plan.
+/// What a role or policy allows.
 enum Rights {
     All,
     Rules(Vec<Rule>),
     Policy(Box<Acl>),
 }
 
-/// An environment that could be read before the plan, and that gains layers.
+/// An environment that could be read before the plan, and that gets layers at new paths.
 struct Extended<'p> {
     new: Inheritor<'p>,
     own: Place,
-    kept: Vec<Place>,
+    /// All its sources before the plan.
+    had: Vec<Place>,
     added: Vec<Place>,
 }
 
@@ -43,22 +43,15 @@ impl Planner<'_, '_> {
         changed: &BTreeSet<ProjectId>,
         change: &Change,
     ) -> Result<(), AppError> {
-        let allow_broken = match change {
-            Change::Layers(change) => change.allow_broken,
-            Change::Undelete { allow_broken, .. } => *allow_broken,
-            Change::Put(_)
-            | Change::Rename { .. }
-            | Change::Delete { .. }
-            | Change::Owners(_)
-            | Change::Settings(_)
-            | Change::RequestRule(_) => return Ok(()),
-        };
+        if !matches!(change, Change::Layers(_) | Change::Undelete { .. } | Change::Rename { .. }) {
+            return Ok(());
+        }
         let mut extended = Vec::new();
         for new in reached(all, changed) {
             extended.extend(Extended::since(before, new)?);
         }
         let findings = if extended.is_empty() { Vec::new() } else { self.excluded_readers(&extended)? };
-        if findings.is_empty() || allow_broken || request::insists() {
+        if findings.is_empty() || insists(change) {
             findings.into_iter().for_each(|finding| self.warn(finding));
             return Ok(());
         }
@@ -71,10 +64,21 @@ impl Planner<'_, '_> {
         let held = self.holders.grants();
         let mut rights = BTreeMap::new();
         for grant in BTreeSet::from_iter(held.iter().flatten()) {
-            rights.extend(self.rights_of(grant)?.map(|found| (grant, found)));
+            let Some(stored) = self.rights_of(grant)? else { continue };
+            let planned = match (grant, &stored) {
+                (Grant::Role(name), Rights::Rules(_)) => Some(Rights::Rules(self.planned_rules(name)?)),
+                _ => None,
+            };
+            rights.insert(grant, (stored, planned));
         }
-        let reads =
-            |grant: &Grant, place: &Place| rights.get(grant).is_some_and(|it| it.reads(self.mount(), place));
+        let read_before = |grant: &Grant, place: &Place| {
+            rights.get(grant).is_some_and(|(it, _)| it.reads(self.mount(), place))
+        };
+        let reads = |grant: &Grant, place: &Place| {
+            rights.get(grant).is_some_and(|(stored, planned)| {
+                planned.as_ref().unwrap_or(stored).reads(self.mount(), place)
+            })
+        };
         let mut findings = BTreeSet::new();
         for environment in extended {
             let readers =
@@ -84,7 +88,8 @@ impl Planner<'_, '_> {
                 let is_read = |place: &Place| grants.iter().any(|grant| reads(grant, place));
                 let unread = environment.added.iter().filter(|layer| !is_read(layer));
                 let unread = Vec::from_iter(unread.map(|layer| layer.path.as_str()));
-                if !unread.is_empty() && environment.kept.iter().all(is_read) {
+                let was_read = |place: &Place| grants.iter().any(|grant| read_before(grant, place));
+                if !unread.is_empty() && environment.had.iter().all(was_read) {
                     findings.insert(self.describe_excluded(reader, environment, &unread.join(", ")));
                 }
             }
@@ -96,7 +101,7 @@ impl Planner<'_, '_> {
         Ok(match grant {
             Grant::Role(name) => match roles::get(&**self.view, name)? {
                 Some(role) if role.is_admin => Some(Rights::All),
-                Some(_) => Some(Rights::Rules(self.planned_rules(name)?)),
+                Some(role) => Some(Rights::Rules(role.rules)),
                 None => None,
             },
             Grant::Policy(name) if name.is_root() => Some(Rights::All),
@@ -139,10 +144,11 @@ impl Rights {
 impl<'p> Extended<'p> {
     fn since(before: &[Project], new: Inheritor<'p>) -> Result<Option<Extended<'p>>, AppError> {
         let Some(old) = new.at(before) else { return Ok(None) };
-        let had = reach(old.project, old.environment, before)?.layers;
+        let Reach { own, layers: mut had } = reach(old.project, old.environment, before)?;
         let has = reach(new.project, new.environment, new.all)?;
-        let (kept, added): (Vec<_>, Vec<_>) = has.layers.into_iter().partition(|layer| had.contains(layer));
+        let added = Vec::from_iter(has.layers.into_iter().filter(|layer| !had.contains(layer)));
         let was_whole = had.len() == old.environment.layers().len();
-        Ok((was_whole && !added.is_empty()).then_some(Extended { new, own: has.own, kept, added }))
+        had.push(own);
+        Ok((was_whole && !added.is_empty()).then_some(Extended { new, own: has.own, had, added }))
     }
 }

@@ -1,6 +1,7 @@
 //! Layers that a project records, as its owner manages them.
 
 mod flat;
+mod indirect;
 mod logins;
 mod references;
 mod sharing;
