@@ -186,17 +186,6 @@ impl Secrets {
         Ok(ResolvedEnvironment { map, plan, rotates_in: None })
     }
 
-    /// Whether the map or folder `name` is an environment or preview that has layers or may have references. It authorizes
-    /// nothing.
-    pub fn needs_resolving(&self, name: &SecretName, is_folder: bool) -> Result<bool, AppError> {
-        let plan = self.plan(&self.replica.view(), name)?.filter(|plan| plan.may_be_composed());
-        let form = if is_folder { Form::Folder } else { Form::Map };
-        Ok(plan.is_some_and(|plan| {
-            let own = plan.listed.last().map(|own| &own.source);
-            own.is_some_and(|own| own.form == form && (own.expands || plan.listed.len() > 1))
-        }))
-    }
-
     /// Returns the version that [`Secrets::read_resolved`] would, without decrypting anything.
     pub fn describe_resolved(&self, caller: &Principal, name: &SecretName) -> Result<Arc<Plan>, AppError> {
         self.permitted_plan(&self.replica.view(), caller.into(), Operation::ReadMetadata, name, None)
@@ -319,8 +308,8 @@ fn refuse_lost(name: &SecretName, Source { path, form, .. }: &Source) -> Result<
             "its layer {path} is missing or deleted; undelete that, or have an owner remove it with `project layer`"
         ),
         Form::Lost(Loss::Withdrawn) => format!(
-            "its layer {path} is no longer shared with the project; have it shared again, or have an owner remove it \
-             with `project layer`"
+            "its layer {path} is no longer shared with the project; have it shared again, or have an owner remove it, \
+             or the layer that inherits it, with `project layer`"
         ),
         Form::Lost(Loss::Unlisted) => format!(
             "one of its layers inherits {path}, which it does not list; have an owner add that layer again with \

@@ -64,8 +64,8 @@ fn printed_jobs_create_use_and_delete_their_previews() {
     run(&gitlab["script"][0], &gitlab["variables"], "opened", "deployed with the common value");
     assert_eq!(ada.ok("run --in shop -e preview -- /usr/bin/printenv KEY"), "the common value\n");
     ada.expect("project show shop", 0, "preview/pr-12");
-    let copied = admin.ok("env copy KEY --in shop --from preview/pr-12 --to preview --dry-run");
-    assert!(copied.contains("also reach what inherits shop/preview: its previews"), "{copied}");
+    let copy = "env copy KEY --in shop --from preview/pr-12 --to preview --dry-run";
+    admin.expect(copy, 0, "also reaches the environments that inherit it: shop/preview/fix-cart");
     ada.expect(
         "env mv KEY NAME --in shop -e preview --dry-run",
         0,
