@@ -1,7 +1,8 @@
 //! Decides which secrets of the built-in mount need a token although the client's address is allowed to read.
 //!
-//! A secret is *protected* if it is in a project, or if a policy has a `deny` for its value that names more than the
-//! whole mount. It does not matter who holds that policy, because a holder could leave out their token.
+//! A secret is *protected* if it is in a project, if it is a login that is shared with one, or if a policy has a `deny`
+//! for its value that names more than the whole mount. It does not matter who holds that policy, because a holder could leave
+//! out their token.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,6 +50,13 @@ impl ProtectionBuilder {
     pub fn add_project(&mut self, folder: &SecretName) {
         if folder.mount().is_none() {
             self.prefixes.insert(format!("{}{}/", self.root, folder.as_str()).into(), ());
+        }
+    }
+
+    /// Protects one secret, such as a login that is shared with a project.
+    pub fn add_secret(&mut self, name: &SecretName) {
+        if name.mount().is_none() {
+            self.exact.insert([&self.root, name.as_str()].concat().into());
         }
     }
 

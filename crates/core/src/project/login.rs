@@ -28,12 +28,27 @@ pub struct SharedLogin {
     /// the rename is planned.
     #[n(2)]
     created_at: Option<Timestamp>,
+    /// See [`SharedLogin::is_protected`]. Never `Some(false)`, so that other logins keep the encoding of earlier levels.
+    #[n(3)]
+    protected: Option<bool>,
 }
 
 impl SharedLogin {
     #[must_use]
     pub fn of(secret: &Secret) -> SharedLogin {
-        SharedLogin { path: secret.name.clone(), id: secret.id, created_at: None }
+        SharedLogin { path: secret.name.clone(), id: secret.id, created_at: None, protected: None }
+    }
+
+    #[must_use]
+    pub fn protected(self) -> SharedLogin {
+        SharedLogin { protected: Some(true), ..self }
+    }
+
+    /// Whether reading the login needs a token because it is shared. That does not hold for one that was shared before
+    /// 0.10.0, so that the upgrade stops none of its readers.
+    #[must_use]
+    pub const fn is_protected(&self) -> bool {
+        self.protected.is_some()
     }
 
     /// Whether `secret` is the one that was shared. It may be deleted.
@@ -129,7 +144,8 @@ mod tests {
         project.environments[0]
             .set_layers(vec![Layer::login(path.clone(), LoginPrefix::parse("P").unwrap())]);
         let created_at = Some(Timestamp::from_unix_ms(5));
-        project.set_logins(vec![SharedLogin { path, id: SecretId::from_bytes([2; 16]), created_at }]);
+        let id = SecretId::from_bytes([2; 16]);
+        project.set_logins(vec![SharedLogin { path, id, created_at, protected: None }]);
         project
     }
 
@@ -138,6 +154,13 @@ mod tests {
         let encoded = hex::encode(minicbor::to_vec(with_login()).unwrap());
         assert!(encoded.contains(&format!("818350{}61656150", "00".repeat(16))), "{encoded}");
         assert!(encoded.ends_with(&format!("f6f6f6f68183616550{}05", "02".repeat(16))), "{encoded}");
+    }
+
+    #[test]
+    fn encoding_of_protection_is_stable() {
+        let login = with_login().logins()[0].clone().protected();
+        let expected = format!("84616550{}05f5", "02".repeat(16));
+        assert_eq!(hex::encode(minicbor::to_vec(login).unwrap()), expected);
     }
 
     #[test]

@@ -87,7 +87,10 @@ impl Level for ClusterSetting {
                 let deleted = project.deleted().iter().map(|deleted| &deleted.record);
                 let mut layers = project.environments.iter().chain(deleted).flat_map(|it| it.layers());
                 let has_indirect_layers = layers.any(|layer| layer.is_indirect());
-                since(WHOLE_ENVIRONMENTS_SINCE, has_indirect_layers || project.layer_history.is_some())
+                let protects_logins = project.logins().iter().any(|login| login.is_protected());
+                let has_new_fields =
+                    has_indirect_layers || protects_logins || project.layer_history.is_some();
+                since(WHOLE_ENVIRONMENTS_SINCE, has_new_fields)
             }
             ClusterSetting::Destination(_)
             | ClusterSetting::Quotas(_)
