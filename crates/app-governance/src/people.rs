@@ -10,6 +10,7 @@ mod clean_up;
 mod confirmations;
 mod credentials;
 mod disclosures;
+mod earlier_holders;
 mod enable;
 mod engine_items;
 mod evidence;
@@ -21,6 +22,7 @@ mod links;
 mod lookalikes;
 mod projects;
 mod route_items;
+mod sent_invitations;
 mod settings;
 mod uses;
 
@@ -199,6 +201,7 @@ impl People {
         let (revoked_certificates, failures) = self.revoke_certificates(&names, audit).await?;
         let mut exposure = self.report(caller, (person, &names), &[], audit).await?;
         exposure.gaps.splice(..0, failures);
+        Box::pin(self.end_sent_invitations(&names, &mut exposure, audit)).await?;
         if let Some(entity) = &entity {
             self.identities.mark_offboarded(entity.id, audit).await?;
         }

@@ -31,6 +31,7 @@ use crate::access::subject_list;
 pub(crate) async fn list(review: &AccessReview, call: &mut Call) -> HandlerResult {
     let mut directory = review.directory(call.reviewer()?, Scope::Configured).await?;
     directory.subjects.retain(|subject| subject.kind == SubjectKind::Person);
+    let directory = review.with_earlier_holders(call.reviewer()?, directory).await?;
     let mut listing = subject_list(&directory);
     listing.owned_projects = review.owned_projects(call.reviewer()?, &directory.subjects)?;
     Ok(respond::json(StatusCode::OK, &listing))

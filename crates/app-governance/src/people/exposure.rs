@@ -278,6 +278,20 @@ impl People {
         keep: &[String],
         audit: &mut AuditContext,
     ) -> Result<Exposure, AppError> {
+        let mut exposure = Box::pin(self.own_report(caller, (person, names), keep, audit)).await?;
+        exposure.gaps.extend(self.other_logins(caller, person).await?);
+        exposure.gaps.extend(Box::pin(self.earlier_holder_gaps(caller, (person, names), audit)).await?);
+        Ok(exposure)
+    }
+
+    /// Like [`People::report`], without regard to others who may be the same person.
+    pub(super) async fn own_report(
+        &self,
+        caller: &Principal,
+        (person, names): (&Subject, &Names),
+        keep: &[String],
+        audit: &mut AuditContext,
+    ) -> Result<Exposure, AppError> {
         let evidence = &self.evidence(names).await?;
         let certain = Box::pin(self.items_of(caller, evidence, &evidence.certain, audit)).await?;
         let doubtful = Box::pin(self.items_of(caller, evidence, &evidence.doubtful, audit)).await?;
@@ -291,7 +305,6 @@ impl People {
         let mut exposure = Exposure::new(items, findings, evidence);
         exposure.gaps.extend(certificates::gap(evidence));
         exposure.gaps.extend(person.doubts.iter().map(|doubt| format!("{doubt}; try again later")));
-        exposure.gaps.extend(self.other_logins(caller, person).await?);
         self.mark_layers(&mut exposure.items)?;
         let is_kept =
             |item: &Item| keep.contains(&item.id()) || item.sources.iter().any(|id| keep.contains(id));

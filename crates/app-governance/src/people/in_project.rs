@@ -9,8 +9,9 @@ use hyperion_vault_core::time::Timestamp;
 
 use super::People;
 use super::disclosures::with_doubtful;
+use super::earlier_holders::{EXAMINED_MAX, describe_unsettled};
 use super::exposure::{Exposure, Place, State};
-use crate::review::only;
+use crate::review::{Subject, only};
 
 impl People {
     /// Returns the person's name, and the secrets of the project and its layers that they have seen. Deleted secrets
@@ -26,6 +27,25 @@ impl People {
     ) -> Result<(String, Exposure), AppError> {
         let people = Box::pin(self.find_all(name)).await?;
         let person = only(people, name)?.ok_or(AppError::NotFound("no such person"))?;
+        let mut exposure = Box::pin(self.seen_by(permit, &person, since)).await?;
+        let holders = self.earlier_holders(&self.stored_names(&person)?).await?;
+        for (position, holder) in holders.iter().enumerate() {
+            let mut seen = None;
+            if position < EXAMINED_MAX {
+                seen = Some(Box::pin(self.seen_by(permit, holder, since)).await?);
+            }
+            let cause = describe_unsettled(holder, seen.as_ref());
+            exposure.gaps.extend(cause.map(|cause| format!("{cause}; check that name too")));
+        }
+        Ok((person.label().to_owned(), exposure))
+    }
+
+    async fn seen_by(
+        &self,
+        permit: &ProjectPermit,
+        person: &Subject,
+        since: Option<Timestamp>,
+    ) -> Result<Exposure, AppError> {
         let places = self.places_of(permit)?;
         let mount = &permit.caller().mount;
         // Compare with read access to the whole project and its layers, which owners can give themselves anyway.
@@ -36,7 +56,7 @@ impl People {
                 FullPath::parse(path).ok().and_then(|path| mount.name(path.within(mount.path())?).ok());
             name.is_some_and(|name| places.iter().any(|place| place.contains(&name)))
         };
-        let evidence = self.evidence(&self.stored_names(&person)?).await?;
+        let evidence = self.evidence(&self.stored_names(person)?).await?;
         let certain = Box::pin(self.known_secrets(&reader, &evidence, &evidence.certain, &contains)).await?;
         let doubtful =
             Box::pin(self.known_secrets(&reader, &evidence, &evidence.doubtful, &contains)).await?;
@@ -47,7 +67,7 @@ impl People {
         exposure.items.retain(|item| is_inside(&item.place));
         exposure.findings.retain(|finding| is_inside(&finding.place));
         exposure.gaps.extend(person.doubts.iter().map(|doubt| format!("{doubt}; try again later")));
-        Ok((person.label().to_owned(), exposure))
+        Ok(exposure)
     }
 
     fn places_of(&self, permit: &ProjectPermit) -> Result<Vec<ProjectPlace>, AppError> {

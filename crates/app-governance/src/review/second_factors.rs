@@ -32,6 +32,7 @@ impl Collector<'_> {
             let is_missing = factors.map_or(matches!(subject.kind, SubjectKind::Person), |factors| {
                 !constraints.values().all(|any| factors.has_any(any))
             });
+            subject.needs_second_factor = true;
             subject.lacks_second_factor = is_missing;
             subject.description.push_str(if is_missing { ", MFA (not enrolled)" } else { ", MFA" });
         }

@@ -177,6 +177,10 @@ pub struct Subject {
     pub has_reported_groups: bool,
     /// Whether the user was invited, and has not chosen a password.
     pub is_invited: bool,
+    /// Whether the person's user or auth method was deleted.
+    pub is_deleted: bool,
+    /// Whether an MFA enforcement covers the login.
+    pub needs_second_factor: bool,
     /// Whether the login needs a second factor that is not enrolled.
     pub lacks_second_factor: bool,
     /// The rights of the next login, followed by any others, such as those of existing tokens. The subject may do
@@ -271,6 +275,12 @@ impl Subject {
         // A person without an auth method cannot log in, for example because that method was deleted.
         let has_no_login = self.kind == SubjectKind::Person && self.method.is_none();
         has_no_login || self.rights.first().is_some_and(Rights::is_disabled)
+    }
+
+    /// Whether the person is or was a user whose password the vault stores.
+    #[must_use]
+    pub fn is_password_user(&self) -> bool {
+        matches!(self.method, Some((_, AuthMethod::UserPass)))
     }
 
     /// Says why the subject cannot use its access, if it cannot: `disabled` or `invited`.

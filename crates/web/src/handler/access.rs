@@ -101,7 +101,10 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let [show, subject, action, mount, path, after, from, token] =
         call.query(["show", "who", "action", "mount", "path", "after", "from", "token"])?;
     let scope = reviewer::scope(&user, show.as_deref().unwrap_or_default().trim());
-    let directory = ui.access_review.directory(permit, scope).await?;
+    let mut directory = ui.access_review.directory(permit, scope).await?;
+    if matches!(show.as_deref().unwrap_or_default().trim(), "" | "people") {
+        directory = ui.access_review.with_earlier_holders(user.reviewer()?, directory).await?;
+    }
     let frame = user.frame(call);
     let is_partial = directory.is_partial;
     let lists = Lists {
