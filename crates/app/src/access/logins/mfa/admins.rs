@@ -1,12 +1,16 @@
 //! Reserves to admins every change that would let an admin log in with less than the second factors that they need now.
 
+use hyperion_vault_core::auth::AuthMount;
 use hyperion_vault_core::identity::Identity;
 use hyperion_vault_core::policy::Principal;
 
 use super::Config;
+use super::config::Constraints;
 use crate::access::identity::{IdentityReader, Login, RightsReader};
 use crate::access::logins::Logins;
 use crate::error::AppError;
+
+type Selector = fn(&Config, &AuthMount, Option<(&Identity, &[Identity])>) -> Constraints;
 
 impl Config {
     pub(crate) const RESERVED: AppError = AppError::denied(
@@ -15,16 +19,19 @@ impl Config {
 
     /// Whether `later`, under the settings `next`, meets every requirement of `login`, with the same methods.
     pub(crate) fn is_kept(&self, login: &Login, next: &Config, later: Option<&Login>) -> bool {
-        let required = |config: &Config, own: Option<&Login>| {
-            let resolved = own.and_then(|own| own.entity.as_ref());
-            config.applying(
-                &login.mount,
-                resolved.map(|resolved| (&resolved.entity, resolved.groups.as_slice())),
-            )
+        let is_kept_by = |select: Selector| {
+            let required = |config: &Config, own: Option<&Login>| {
+                let resolved = own.and_then(|own| own.entity.as_ref());
+                select(
+                    config,
+                    &login.mount,
+                    resolved.map(|resolved| (&resolved.entity, resolved.groups.as_slice())),
+                )
+            };
+            let after = required(next, later);
+            required(self, Some(login)).values().all(|methods| after.values().any(|kept| kept == methods))
         };
-        let after = required(next, later);
-        login.entity.is_some()
-            && required(self, Some(login)).values().all(|methods| after.values().any(|kept| kept == methods))
+        login.entity.is_some() && is_kept_by(Config::applying) && is_kept_by(Config::targeting)
     }
 
     pub(crate) fn targets_any(&self, groups: &[Identity]) -> bool {

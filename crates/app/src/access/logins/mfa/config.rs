@@ -2,17 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hyperion_vault_core::auth::{AuthMount, AuthName, ClusterSetting, MethodData, SettingKind};
+use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName, ClusterSetting, MethodData, SettingKind};
 use hyperion_vault_core::identity::{Identity, IdentityId};
 use hyperion_vault_core::policy::fold_case;
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use minicbor::{Decode, Encode};
 
-use super::invalid;
+use super::{Factors, invalid};
 use crate::access::identity::{IdentityReader, ResolveError};
 use crate::error::AppError;
 use crate::ports::View;
+use crate::reused_names::INVITED;
 use crate::state::grants::GrantVerifier;
 
 pub type MethodId = IdentityId;
@@ -82,6 +83,16 @@ impl Enforcement {
 
     pub(super) fn has_identities(&self) -> bool {
         !self.groups.is_empty() || !self.entities.is_empty() || self.mappings.is_some()
+    }
+
+    /// Whether the login uses a password, and the entity has a factor for one of the methods. The enforcement of invited
+    /// users covers those logins too, so that leaving its group does not switch off a factor.
+    fn covers_enrolled(&self, mount: &AuthMount, entity: &Identity) -> bool {
+        // Unreadable factors must not waive the requirement.
+        mount.method == AuthMethod::UserPass
+            && Factors::of(entity)
+                .ok()
+                .is_none_or(|factors| self.methods.iter().any(|id| factors.was_enrolled_for(id)))
     }
 
     fn covers_entity(&self, entity: &Identity, groups: &[Identity]) -> bool {
@@ -211,13 +222,31 @@ impl Config {
     }
 
     pub fn applying(&self, mount: &AuthMount, member: Option<(&Identity, &[Identity])>) -> Constraints {
+        let mut constraints = self.targeting(mount, member);
+        if let Some(rule) = self.enforcements.get(INVITED)
+            && member.is_some_and(|(entity, _)| rule.covers_enrolled(mount, entity))
+        {
+            constraints.insert(INVITED.to_owned(), self.methods_of(rule));
+        }
+        constraints
+    }
+
+    fn methods_of(&self, rule: &Enforcement) -> Vec<TotpMethod> {
+        self.methods.iter().filter(|method| rule.methods.contains(&method.id)).cloned().collect()
+    }
+
+    /// Like [`Config::applying`], but only the enforcements that would still apply after a reset of the factors.
+    pub(super) fn targeting(
+        &self,
+        mount: &AuthMount,
+        member: Option<(&Identity, &[Identity])>,
+    ) -> Constraints {
         let mut constraints = Constraints::new();
         for (name, rule) in &self.enforcements {
             if rule.covers_mount(mount)
                 || member.is_some_and(|(entity, groups)| rule.covers_entity(entity, groups))
             {
-                let methods = self.methods.iter().filter(|method| rule.methods.contains(&method.id));
-                constraints.insert(name.clone(), methods.cloned().collect());
+                constraints.insert(name.clone(), self.methods_of(rule));
             }
         }
         constraints

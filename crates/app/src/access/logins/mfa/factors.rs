@@ -164,7 +164,13 @@ impl Factors {
 
     /// Whether the entity has a factor for a method that still exists, or needs a reset for one.
     pub(crate) fn was_enrolled(&self, config: &Config) -> bool {
-        config.methods.iter().any(|method| self.get(method).is_some() || self.is_lost(method))
+        config.methods.iter().any(|method| self.was_enrolled_for(&method.id))
+    }
+
+    /// Whether there is a factor for the method, or one that stayed with an earlier entity.
+    pub(super) fn was_enrolled_for(&self, method: &MethodId) -> bool {
+        matches!(self.by_method.get(method), Some(Some(_)))
+            || self.needs_reset.as_ref().is_some_and(|ids| ids.contains(method))
     }
 
     /// Whether they hold no key, and only keep a login from enrolling.
