@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::policy::ReviewPermit;
+use hyperion_vault_core::project::Project;
 use hyperion_vault_projects::Projects;
 
 use super::effective::{Effective, Survey};
@@ -24,6 +25,19 @@ pub struct AccessToProject {
     pub name: String,
     pub is_owner: bool,
     pub access: Vec<Effective>,
+    /// The environments whose requests the subject decides through a group of approvers.
+    pub approves: Vec<String>,
+}
+
+impl Subject {
+    fn approved_environments(&self, project: &Project) -> Vec<String> {
+        let groups = || self.entity().into_iter().flat_map(|resolved| &resolved.groups);
+        let approved = project.environments.iter().filter(|environment| {
+            let rule = environment.request_rule();
+            rule.is_on && groups().any(|group| rule.approvers == Some(group.id))
+        });
+        approved.map(|environment| environment.name.to_string()).collect()
+    }
 }
 
 impl AccessReview {
@@ -49,7 +63,8 @@ impl AccessReview {
                 for project in all.iter() {
                     let held = Vec::from_iter(roles().filter_map(|role| environment_of(project, role)));
                     let is_owner = owned.iter().any(|owned| owned.id == project.id);
-                    if held.is_empty() && !is_owner && !layers.contains(&project.id) {
+                    let approves = subject.approved_environments(project);
+                    if held.is_empty() && approves.is_empty() && !is_owner && !layers.contains(&project.id) {
                         continue;
                     }
                     let Some(mount) = projects.mount_of(&project.folder)? else { continue };
@@ -67,7 +82,7 @@ impl AccessReview {
                     };
                     let access = survey.examine(subject, &routes)?;
                     let name = project.folder.to_string();
-                    overview.projects.push(AccessToProject { mount, name, is_owner, access });
+                    overview.projects.push(AccessToProject { mount, name, is_owner, access, approves });
                 }
                 Ok(overview)
             };

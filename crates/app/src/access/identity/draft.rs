@@ -139,6 +139,33 @@ impl<'a> Draft<'a> {
         self.remove(old)?;
         if self.reader.grants.is_authentic(old)? {
             self.keep_enforcements(&old.identity)?;
+            self.keep_approvers(&old.identity)?;
+        }
+        Ok(())
+    }
+
+    /// Refuses to delete a group without which nobody could decide an environment's access requests.
+    fn keep_approvers(&self, deleted: &Identity) -> Result<(), AppError> {
+        if deleted.kind != IdentityKind::Group {
+            return Ok(());
+        }
+        for project in self.reader.grants.projects(self.reader.view)?.iter() {
+            let approved = project.environments.iter().find(|environment| {
+                let rule = environment.request_rule();
+                rule.is_on && rule.approvers == Some(deleted.id)
+            });
+            let Some(environment) = approved else { continue };
+            // Someone who only manages groups may not know the project.
+            let place = if self.is_delegated {
+                "an environment".to_owned()
+            } else {
+                format!("{}/{}", project.folder, environment.name)
+            };
+            return Err(AppError::Conflict(format!(
+                "the group {} approves the access requests for {place}, and nobody could decide them without it; \
+                 first choose other approvers in that project, or turn its requests off",
+                deleted.name
+            )));
         }
         Ok(())
     }

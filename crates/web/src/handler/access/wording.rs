@@ -43,6 +43,9 @@ fn clauses(project: &AccessToProject, now: Timestamp) -> Vec<String> {
             at_level().filter_map(|it| Some(format!("{verb} {} {}", it.environment, until(it, now)?))),
         );
     }
+    if !project.approves.is_empty() {
+        clauses.push(format!("approves requests for {}", project.approves.join(", ")));
+    }
     let blocked = access.iter().filter(|it| it.level == "none");
     clauses.extend(
         blocked.filter_map(|it| Some(format!("{} access to {} is blocked", it.lasting?, it.environment))),

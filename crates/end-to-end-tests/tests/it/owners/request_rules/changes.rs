@@ -35,10 +35,14 @@ async fn the_rule_and_the_rights_at_the_decision_count() {
     assert_eq!(bea.json(&approve(&request)).await["duration_secs"], 60);
     alan.expect(READ, 200).await;
 
-    let request = alan.json(&ask("write", 60)).await;
-    company.admin.json(&format!("DELETE /v1/{leads}")).await;
+    let delete = format!("DELETE /v1/{leads}");
+    let (status, refusal) = company.admin.send(&delete).await;
+    assert!((400..500).contains(&status) && refusal.contains("approves the access requests"), "{refusal}");
+    // The group can go while requests are off. Its namesake does not take its place.
+    ada.json(&rule(json!({"enabled": false}))).await;
+    company.admin.json(&delete).await;
     shop.set_group("chiefs", &[ada, cy]).await;
-    refused(ada, &approve(&request), 403, "was deleted").await;
+    ada.json(&rule(json!({"enabled": true}))).await;
     refused(alan, &ask("write", 30), 409, "was deleted").await;
 }
 

@@ -159,14 +159,12 @@ fn members_of_nested_groups_ask_and_decide() {
     assert_eq!(bob.ok(READ), "for-prod");
     bob.ok("access end shop");
 
-    // Deleting the group neither grants anything nor passes the decision to its namesake.
+    // The group can be deleted only once someone else can decide the request.
     let approve = format!("access approve {}", bob.ask(ASK));
-    admin.ok("group delete leads --yes");
-    admin.ok("group create leads --member cy");
-    assert!(!cy.with_reason(&approve, "fine").status.success());
-    bob.expect(READ, 4, "");
-    ada.expect("project show shop", 0, "(deleted group)");
+    admin.expect("group delete leads --yes", 1, "approves the access requests for shop/prod");
     ada.expect("project requests shop -e prod --approvers=", 0, "owners");
+    admin.ok("group delete leads --yes");
+    bob.expect(READ, 4, "");
     ada.ok(&approve);
 }
 
