@@ -1,6 +1,7 @@
 //! Creates an [invitation](hyperion_vault_auth::invitation) in one log entry: the user, their entity, the requirement of a
 //! second factor and the link.
 
+mod existing;
 mod inviter;
 
 use hyperion_vault_audit::AuditContext;

@@ -70,7 +70,13 @@ impl Shop {
 /// Returns the path of the new request's page.
 async fn ask(tab: &mut Tab, typed: &[(&str, &str)]) -> String {
     tab.open(FORM).await.press("save", typed).await;
-    past_warnings(tab).await.shows("Requested by").path.clone()
+    request_path(tab.shows("Requested by"))
+}
+
+/// A request with warnings is shown at the address of the form, so this goes by where its buttons post.
+fn request_path(tab: &Tab) -> String {
+    let (_, rest) = tab.html.split_once("action=\"/ui/requests/").unwrap_or_else(|| panic!("{}", tab.html));
+    format!("/ui/requests/{}", rest.split_once('"').unwrap().0)
 }
 
 async fn past_warnings(tab: &mut Tab) -> &mut Tab {
@@ -320,7 +326,7 @@ async fn project_in_another_mount_takes_requests() {
     confirm(&mut ada, &rule, &[("requests", "on"), ("requesters", "support")]).await;
     eve.open(FORM).await.shows("You cannot request");
     eve.open("/ui/request-access").await.press("save", &[("reason", "INC-7")]).await;
-    let request = past_warnings(&mut eve).await.shows("read /teams/shop/prod").path.clone();
+    let request = request_path(eve.shows("read /teams/shop/prod"));
     ada.open(&request).await.press("approve", &[]).await.shows("granted until");
     eve.open(&request).await.press("hand_back", &[]).await.shows("now ended").shows("Request again");
 }
@@ -343,5 +349,25 @@ async fn emergency_is_listed_until_it_is_acknowledged() {
 
     let second = ask(&mut bob, &[("reason", "INC-8")]).await;
     bob.api.expect(&format!("POST {first} hand_back="), 400).await;
+    bob.open(&second).await.shows("granted until");
+}
+
+/// Regression test: the group's page said "Projects: none", and nobody could decide requests after its deletion.
+#[tokio::test]
+async fn group_of_approvers_says_so_and_cannot_be_deleted() {
+    const GROUP: &str = "/ui/group?name=leads";
+    let mut shop = Shop::start().await;
+    shop.add_group("leads", "eve").await;
+    confirm(&mut shop.admin, RULE, &[("requests", "on"), ("approvers", "leads")]).await;
+    let mut bob = shop.tab("bob").await;
+    let first = ask(&mut bob, &[("reason", "INC-7")]).await;
+    // Regression test: replacing a request led to an empty page called "Done".
+    let second = ask(&mut bob, &[("reason", "INC-8")]).await;
+    bob.shows("replaces your pending request").shows("INC-8");
+    assert_ne!(first, second);
+
+    shop.admin.open(GROUP).await.shows("approves requests for prod");
+    shop.admin.press("delete", &[]).await.expect(409, "approves the access requests for shop/prod");
+    shop.tab("eve").await.open(&second).await.press("approve", &[]).await;
     bob.open(&second).await.shows("granted until");
 }

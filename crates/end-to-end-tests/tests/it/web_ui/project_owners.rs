@@ -29,7 +29,7 @@ pub(super) fn tick<'a>(tab: &'a mut Tab, name: &str, value: &str, is_set: bool) 
 }
 
 /// Returns the text in the page's copy box.
-fn delivered(tab: &Tab) -> String {
+pub(super) fn delivered(tab: &Tab) -> String {
     let (_, rest) = tab.html.split_once("translate=\"no\">").unwrap_or_else(|| panic!("{}", tab.html));
     rest.split_once('<').unwrap().0.to_owned()
 }

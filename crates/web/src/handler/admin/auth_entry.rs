@@ -28,6 +28,8 @@ use crate::view::{AdminPage, Input, Link};
 
 /// Creating the first user enables this method.
 pub(crate) const USERPASS: &str = "userpass";
+const NEW_PASSWORD: &str =
+    "Leave empty to keep the current one. A different password ends their sessions and tokens.";
 
 /// The entry that a request addresses.
 struct Target {
@@ -143,6 +145,12 @@ impl Target {
     fn inputs(&self, ui: &WebUi, user: &User, stored: Option<&Value>) -> Result<Vec<Input>, HandlerError> {
         let roles = ui.roles.list(user.admin()?)?.into_iter().map(|role| role.name.to_string()).collect();
         let mut inputs = auth_forms::inputs(self.form.shown_fields(), stored);
+        if self.kind == SettingKind::User && stored.is_some() {
+            inputs
+                .iter_mut()
+                .filter(|input| input.key == "password")
+                .for_each(|input| input.hint = NEW_PASSWORD);
+        }
         inputs.extend(auth_forms::grant_inputs([roles, ui.assignable_policies(user)], stored));
         if !matches!(self.kind, SettingKind::Group | SettingKind::UserMapping) {
             inputs.extend(auth_forms::inputs(LIMITS, stored));

@@ -1,8 +1,9 @@
 //! `/ui/group`: creates an identity group. With `?name=` it edits or deletes one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_app::access::identity::{AliasInput, IdentityDetails, IdentityInput};
+use hyperion_vault_app::access::logins::INVITED;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::replica::request;
 use hyperion_vault_app::state::revision;
@@ -28,6 +29,8 @@ use crate::view::{AdminPage, Block, Input, Link, Table};
 
 const EXTERNAL_MEMBERS: &str =
     "You can only remove members. A login adds them again while the provider has them in the group.";
+const KEEPS_FACTOR: &str = "Members need a second factor. Someone whom you remove is still asked for the one that they have enrolled.";
+const LOSES_FACTOR: &str = "Members need a second factor. Someone whom you remove needs none, unless another MFA enforcement covers them.";
 
 /// The group that a request addresses, and the subjects that can be its members.
 struct Target {
@@ -56,6 +59,19 @@ impl Target {
             index.entry(key(subject)).or_insert(subject);
         }
         index
+    }
+
+    /// A deleted user stays a member, because Terraform replaces users and expects their groups to stay.
+    async fn add_deleted_members(&mut self, ui: &WebUi, user: &User) -> Result<(), HandlerError> {
+        let known = BTreeSet::from_iter(self.candidates(SubjectKind::Person).filter_map(|person| person.id));
+        let members = self.group.iter().flat_map(|group| &group.member_entities);
+        let unknown = members.filter(|id| !known.contains(id)).copied().collect();
+        for mut person in ui.access_review.deleted_members(user.reviewer()?, unknown).await? {
+            person.known_as = Some(format!("{} (deleted)", person.name));
+            self.subjects.push(person);
+        }
+        self.subjects.sort_by(|one, other| (one.kind, &one.name).cmp(&(other.kind, &other.name)));
+        Ok(())
     }
 
     fn has_member(&self, person: &Subject) -> bool {
@@ -122,6 +138,7 @@ async fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, 
     }
     call.audit.set_name(&name);
     target.group = ui.identities.read(&user.principal.permit(call::ReadIdentity(path(&name)))?)?;
+    target.add_deleted_members(ui, user).await?;
     let group = target.group.as_ref().ok_or(AppError::NotFound("no such group"))?;
     page.title = group.identity.name.to_string();
     let written = group.identity.clone().into_written();
@@ -142,12 +159,22 @@ async fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, 
         }
         page.blocks.push(Block::Facts(facts));
     } else {
-        inputs.push(target.member_input(SubjectKind::Person, &group.member_entities));
+        let members = target.member_input(SubjectKind::Person, &group.member_entities);
+        let hint = second_factor_hint(ui, user, group.identity.id)?.unwrap_or(members.hint);
+        inputs.push(members.hint(hint));
         inputs.push(target.member_input(SubjectKind::Group, &group.member_groups));
     }
     page.add_form("", inputs, ("save", "Save"));
     page.add_action(("delete", "Delete"), "Its members lose its roles and policies immediately.");
     Ok((target, page))
+}
+
+/// Says what leaving the group means for a second factor, if an MFA enforcement names it.
+fn second_factor_hint(ui: &WebUi, user: &User, group: IdentityId) -> Result<Option<&'static str>, AppError> {
+    let Ok(permit) = user.principal.permit(call::ListMfaEnforcements(())) else { return Ok(None) };
+    let rule =
+        ui.logins.mfa_enforcements(&permit)?.into_iter().find(|(_, rule)| rule.groups.contains(&group));
+    Ok(rule.map(|(name, _)| if name == INVITED { KEEPS_FACTOR } else { LOSES_FACTOR }))
 }
 
 pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {

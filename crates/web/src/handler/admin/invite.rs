@@ -2,6 +2,7 @@
 
 use hyperion_vault_app::access::logins::{Invited, Invitee, InviteeSettings};
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app_governance::review::Subject;
 use hyperion_vault_core::server_ca::invitation_notes;
 use hyperion_vault_pipeline::Call;
 use zeroize::Zeroizing;
@@ -12,7 +13,7 @@ use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::handler::token::chosen;
 use crate::session::User;
-use crate::view::{AdminPage, Input};
+use crate::view::{AdminPage, Input, Link};
 
 pub(crate) const ADDRESS: &str = "/ui/invite";
 pub(crate) const TITLE: &str = "Invite someone";
@@ -39,8 +40,36 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     };
     match invited {
         Ok(invited) => show_link(ui, page, &invited, call),
+        Err(error @ AppError::Invalid(_)) => match existing_user(ui, &user, method.as_deref(), &form).await {
+            Some(person) => refuse_name(page, &person, &form, call),
+            None => page.refuse(error, &form, call),
+        },
         Err(error) => page.refuse(error, &form, call),
     }
+}
+
+/// Returns the user who has the entered name, if they cannot be invited. Otherwise the refusal has another cause.
+async fn existing_user(ui: &WebUi, user: &User, method: Option<&str>, form: &Form) -> Option<Subject> {
+    let name = format!("{}/{}", method?, form.text("name").trim().to_lowercase());
+    let person = ui.people.find(&user.principal, &name).await.ok()?;
+    let is_user = person.is_password_user() && !person.is_deleted;
+    (is_user && (!person.is_invited || person.is_disabled())).then_some(person)
+}
+
+fn refuse_name(mut page: AdminPage, person: &Subject, form: &Form, call: &Call) -> HandlerResult {
+    let name = person.short_name();
+    let message = if person.is_disabled() {
+        format!(
+            "The user {name} already exists, and is disabled. Choose another name, or enable them on their page."
+        )
+    } else {
+        format!(
+            "The user {name} already exists. Choose another name, or select Reset password on their page to get a \
+             new link for them."
+        )
+    };
+    page.links.push(Link::new(format!("Open {name}"), links::address("person", &[("name", &person.name)])));
+    page.refuse_at("name", &message, form, call)
 }
 
 /// Returns the path of the auth method, unless it has yet to be enabled, and the page.

@@ -1,6 +1,6 @@
 //! Shows the server's notices about a change. The flash cookie cannot carry them, because it is untrusted.
 
-use axum::http::header::LOCATION;
+use axum::http::header::{LOCATION, SET_COOKIE};
 use axum::response::Response;
 use hyperion_vault_app::state::replica::request;
 use hyperion_vault_pipeline::Call;
@@ -9,6 +9,7 @@ use super::links;
 use crate::failure::{HandlerResult, sentence};
 use crate::frontend::WebUi;
 use crate::handler::start::{PROJECTS, SECRETS};
+use crate::notice::{self, Notice};
 use crate::view::{AdminPage, Block, Link};
 
 pub(super) const TITLE: &str = "Done";
@@ -31,6 +32,15 @@ pub(crate) fn before_redirect(ui: &WebUi, call: &mut Call, response: Response) -
         _ if user.is_admin() => Link::new("Access", links::address("access", &[])),
         _ => Link::new("Secrets", SECRETS),
     };
-    let page = AdminPage::new(&user, call, parent, TITLE, next.clone());
+    let page = AdminPage::new(&user, call, parent, title(&response), next.clone());
     AdminPage { blocks, links: vec![Link::new("Continue", next)], ..page }.respond(call)
+}
+
+/// Says what was done, in the words of the flash message that the redirect would have shown.
+fn title(redirect: &Response) -> String {
+    let toast = redirect.headers().get_all(SET_COOKIE).iter().find_map(|cookie| {
+        let value = cookie.to_str().ok()?.strip_prefix(notice::COOKIE)?.strip_prefix('=')?;
+        Notice::parse_toast(value.split(';').next()?.as_bytes())
+    });
+    toast.map_or_else(|| TITLE.to_owned(), |toast| toast.text)
 }

@@ -10,6 +10,8 @@ use crate::handler::start::SECRETS;
 use crate::session::User;
 use crate::view::{AdminPage, Block, Input, InputKind, Link};
 
+const NO_FACTOR: &str =
+    "You have no second factor. Ask an admin to require one, and you enroll it when you next sign in.";
 const TAKE_OVER: &str = "Your old key and recovery codes work until you first sign in with the new key.";
 
 pub(super) fn describe(factor: &FactorStatus) -> String {
@@ -24,7 +26,7 @@ fn page(ui: &WebUi, user: &User, call: &Call) -> Result<AdminPage, HandlerError>
     let mut page = AdminPage::new(user, call, parent, "Your second factor", "/ui/second-factor".to_owned());
     let factors = ui.logins.own_factors(&user.principal)?;
     if factors.is_empty() {
-        page.blocks.push(Block::Text("You have no second factor.".to_owned()));
+        page.blocks.push(Block::Text(NO_FACTOR.to_owned()));
         return Ok(page);
     }
     let options = factors.iter().map(|factor| (factor.method.id.to_string(), describe(factor))).collect();

@@ -4,6 +4,7 @@ mod link;
 mod offboarding;
 mod relink;
 mod second_factors;
+mod sign_in;
 mod verdicts;
 
 use hyperion_vault_app_governance::review::Subject;
@@ -75,8 +76,9 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     };
     let overviews =
         ui.access_review.overviews(user.reviewer()?, ui.projects.clone(), vec![person.clone()]).await?;
+    let status = if person.is_deleted { "deleted" } else { "active" };
     page.blocks.push(Block::Facts(vec![
-        ("Status", vec![Link::plain(person.inactivity().unwrap_or("active"))]),
+        ("Status", vec![Link::plain(person.inactivity().unwrap_or(status))]),
         ("Signs in with", vec![Link::plain(&person.description)]),
         ("Groups", person.groups().into_iter().map(group).collect()),
         ("Projects", overviews.iter().flat_map(|it| wording::projects(&user, it)).collect()),
@@ -87,6 +89,7 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     page.blocks.push(links::review(&person.name, Some(person.exact_name())));
     if let Some((path, method)) = &person.method
         && ui.logins.declaration(*method).route_for(SettingKind::User).is_some()
+        && !person.is_deleted
         && user.manages(Area::AuthMethods)
     {
         page.links.push(Link::new("Edit user", links::auth_entry(path.as_str(), false, person.short_name())));
@@ -99,6 +102,7 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     page.blocks.extend(link::lookalikes(ui, &user, &person).await?);
     link::add_form(&mut page);
     relink::offer(ui, &person, &mut page);
+    sign_in::offer(&user, &person, &mut page);
     if person.is_disabled() {
         page.add_action(
             ("enable", "Enable"),
@@ -140,6 +144,9 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
             return page.reject(error.into(), edits, call);
         }
         return ui.redirect_with_notice(call, &Notice::new(NoticeKind::Saved, person.label()), &page.address);
+    }
+    if sign_in::is_submitted(&form) {
+        return sign_in::submit(ui, &user, (&person, &form), page, call).await;
     }
     if form.button("relink").is_some() {
         relink::submit(ui, &user, &person, call).await?;

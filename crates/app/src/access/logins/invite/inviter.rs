@@ -173,7 +173,7 @@ impl Invitation<'_> {
         Ok(token)
     }
 
-    fn check_for_operator(&self, inviter: &Inviter, plan: &Plan) -> Result<(), AppError> {
+    pub(super) fn check_for_operator(&self, inviter: &Inviter, plan: &Plan) -> Result<(), AppError> {
         let name = &self.ticket.name;
         let entity = &plan.entity.new;
         let update = Requirement::Only(Capability::Update);

@@ -10,14 +10,14 @@ use crate::failure::HandlerError;
 use crate::frontend::WebUi;
 use crate::handler::admin::own_factor::describe;
 use crate::session::User;
-use crate::view::{Block, Confirmed, Link, Row, Table};
+use crate::view::{Block, Confirmed, Link, LinkStyle, Row, Table};
 
 /// Returns `None` if they have none.
 pub(super) fn table(ui: &WebUi, user: &User, person: &Subject) -> Result<Option<Block>, HandlerError> {
     let Some(entity) = person.id else { return Ok(None) };
     let rows = Vec::from_iter(ui.logins.factors_of(user.admin()?, entity)?.iter().map(|factor| {
         let next = match factor.method.enable_self_enrollment {
-            true => "Whoever signs in as them next can enroll a new one.",
+            true => "Whoever signs in as them next can enroll a new one, if an MFA enforcement covers them.",
             false => "An admin must enroll them again.",
         };
         let action = Confirmed {
@@ -27,7 +27,11 @@ pub(super) fn table(ui: &WebUi, user: &User, person: &Subject) -> Result<Option<
             question: format!("Reset the second factor of {}?", person.label()),
             consequence: format!("Their key and recovery codes stop working. {next}"),
         };
-        Row { action: Some(action), ..Row::new(Link::plain(describe(factor)), []) }
+        let mut about = vec![Link::plain(describe(factor))];
+        if person.is_password_user() && !person.is_deleted && !person.needs_second_factor {
+            about.push(Link::plain("not asked for at sign-in").styled(LinkStyle::Warning));
+        }
+        Row { cells: vec![about], action: Some(action) }
     }));
     let table = Table { title: "Second factors", columns: &["Issuer", "Reset"], rows, ..Table::default() };
     Ok((!table.rows.is_empty()).then_some(Block::Table(table)))

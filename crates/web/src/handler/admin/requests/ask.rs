@@ -10,13 +10,13 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::{Call, RequestError};
 use hyperion_vault_projects::ListedRule;
 
-use super::{address, duration_input, parent};
+use super::{address, detail, duration_input, parent};
 use crate::display;
 use crate::failure::{HandlerError, HandlerResult};
 use crate::form::Form;
 use crate::frontend::WebUi;
-use crate::handler::admin::links;
 use crate::handler::admin::project::path_of;
+use crate::handler::admin::{links, notices};
 use crate::listing::join;
 use crate::notice::{Notice, NoticeKind};
 use crate::session::User;
@@ -108,7 +108,14 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     };
     match ui.owners.ask(&user.principal, &path_of(&rule.mount, &rule.project), &new, &mut call.audit).await {
         Ok(request) => {
-            ui.redirect_with_notice(call, &Notice::new(NoticeKind::Created, "Request"), &address(&request.id))
+            let notices = notices::take();
+            if notices.is_empty() {
+                let notice = Notice::new(NoticeKind::Created, "Request");
+                return ui.redirect_with_notice(call, &notice, &address(&request.id));
+            }
+            let mut page = detail::page(ui, &user, &request.id, call).await?;
+            page.blocks.splice(..0, notices);
+            page.respond(call)
         }
         Err(error) => form_page(&user, rule, call).refuse(error, &form, call),
     }

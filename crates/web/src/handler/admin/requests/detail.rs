@@ -17,7 +17,8 @@ use crate::view::{AdminPage, Block, Frame, Input, Link, LinkStyle};
 
 pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
-    page(ui, &user, call).await?.respond(call)
+    let id = call.parameter.clone();
+    page(ui, &user, &id, call).await?.respond(call)
 }
 
 pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
@@ -31,7 +32,7 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     match result {
         Ok(notice) => ui.redirect_with_notice(call, &notice, &address(&id)),
         // The request may have changed since its page was opened.
-        Err(error) => page(ui, &user, call).await?.refuse(error, &form, call),
+        Err(error) => page(ui, &user, &id, call).await?.refuse(error, &form, call),
     }
 }
 
@@ -71,8 +72,8 @@ async fn hand_back(
     Ok(Notice::new(NoticeKind::HandedBack, "Access"))
 }
 
-async fn page(ui: &WebUi, user: &User, call: &mut Call) -> Result<AdminPage, AppError> {
-    let request = ui.owners.request(&user.principal, &call.parameter).await?;
+pub(super) async fn page(ui: &WebUi, user: &User, id: &str, call: &mut Call) -> Result<AdminPage, AppError> {
+    let request = ui.owners.request(&user.principal, id).await?;
     let title = format!("Request to {}", access(&request));
     let mut page = AdminPage::new(user, call, parent(), title, address(&request.id));
     page.links = related_links(ui, user, &request);
