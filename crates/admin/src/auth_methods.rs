@@ -282,7 +282,7 @@ impl Admin {
         let source = format!("auth/{}", auth_path(from)?);
         let target = format!("auth/{}", auth_path(to)?);
         let body = Body::default().with("from", source.as_str()).with("to", target.as_str());
-        self.put_keeping_restrictions("sys/remount", &body)
+        self.put("sys/remount", &body)
             .await
             .map_err(|error| error.missing_if(ErrorCode::MountNotFound, item(from)))
     }

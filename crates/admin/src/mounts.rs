@@ -215,7 +215,7 @@ impl Admin {
             .with_optional("description", settings.description.clone())
             .with_optional("options", version.map(|version| json!({"version": version.to_string()})));
         if !tuning.is_empty() {
-            let tuned = self.put_keeping_restrictions(&format!("sys/mounts/{path}/tune"), &tuning).await;
+            let tuned = self.put(&format!("sys/mounts/{path}/tune"), &tuning).await;
             tuned.map_err(|error| error.missing_if(ErrorCode::MountNotFound, item(path)))?;
         }
         if config.is_empty() {
@@ -242,14 +242,9 @@ impl Admin {
 
     pub async fn move_mount(&self, from: &str, to: &str) -> Result<()> {
         let body = Body::default().with("from", mount_path(from)?).with("to", to);
-        self.put_keeping_restrictions("sys/remount", &body)
+        self.put("sys/remount", &body)
             .await
             .map_err(|error| error.missing_if(ErrorCode::MountNotFound, item(from)))
-    }
-
-    /// Sends a change of a mount's paths, which the server refuses if it would lift a policy's `deny`.
-    pub(crate) async fn put_keeping_restrictions(&self, path: &str, body: &Body) -> Result<()> {
-        self.send_to_path(PathVerb::Write, path, &[("keep_restrictions", "true")], Some(body)).await.map(drop)
     }
 
     pub async fn disable_mount(&self, path: &str) -> Result<()> {

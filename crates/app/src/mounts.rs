@@ -2,7 +2,7 @@
 
 mod manage;
 mod resolve;
-mod restrictions;
+pub(crate) mod restrictions;
 mod tuning;
 mod version;
 
@@ -21,7 +21,6 @@ use hyperion_vault_core::time::Seconds;
 
 pub use manage::{Disabled, KvMountChange, NewKvMount};
 pub use resolve::Resolved;
-pub use restrictions::Restrictions;
 pub use tuning::MountChange;
 pub use version::served_version;
 

@@ -1,7 +1,6 @@
 //! The part of `sys/remount` that moves auth methods.
 
 use hyperion_vault_app::cluster_settings::auth_name;
-use hyperion_vault_app::mounts::Restrictions;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::policy::call::MoveAuthMethod;
@@ -18,14 +17,13 @@ pub(crate) async fn remount(
     caller: &Principal,
     from: &str,
     to: &str,
-    restrictions: Restrictions,
     audit: &mut AuditContext,
 ) -> HandlerResult {
     let Some(to) = to.trim_matches('/').strip_prefix("auth/") else {
         return Err(invalid("cannot remount auth mount to non-auth mount: 'to' must be auth/PATH"));
     };
     let permit = caller.permit(MoveAuthMethod((auth_name(from)?, auth_name(to)?)))?;
-    let id = api.engines.host.move_auth_method(&api.mounts, &permit, restrictions, audit).await?;
+    let id = api.engines.host.move_auth_method(&api.mounts, &permit, audit).await?;
     Ok(Reply::flattened(&json!({ "migration_id": uuid(&id) })))
 }
 

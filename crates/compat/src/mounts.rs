@@ -382,10 +382,7 @@ pub(crate) async fn tune(api: &VaultApi, matched: &RouteMatch, call: &mut Call) 
             if warning.is_some() || !kept.is_empty() {
                 call.audit.set_success_status(200);
             }
-            let restrictions = secret_mounts::restrictions(call)?;
-            api.secret_mounts
-                .tune(&caller.permit(TuneMount(mount))?, &change, restrictions, &mut call.audit)
-                .await?;
+            api.secret_mounts.tune(&caller.permit(TuneMount(mount))?, &change, &mut call.audit).await?;
             Ok(Reply::no_content().with_warnings(warning).with_warnings(kept))
         }
         MountPath::Auth(name) => {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::mounts::{Disabled, KvMountChange, NewKvMount, Restrictions};
+use hyperion_vault_app::mounts::{Disabled, KvMountChange, NewKvMount};
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, Mount, MountId, MountPath};
@@ -14,12 +14,12 @@ use hyperion_vault_core::policy::call::{
 use hyperion_vault_pipeline::{Call, RequestError};
 use serde_json::json;
 
+use crate::VaultApi;
 use crate::error::{invalid, rejected};
 use crate::fields::Fields;
 use crate::mounts::{GENERIC, enabling_change, mount_change, uuid};
 use crate::reply::{HandlerResult, Reply};
 use crate::route_match::RouteMatch;
-use crate::{VaultApi, query};
 
 const BUILT_IN_STAYS: &str =
     "secret/ is the built-in mount, so it stays available and none of its secrets was deleted";
@@ -99,13 +99,6 @@ pub(crate) async fn disable(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> 
     }
 }
 
-/// Reads the parameter with which the CLI asks that a move or upgrade lifts no `deny`.
-pub(crate) fn restrictions(call: &Call) -> Result<Restrictions, RequestError> {
-    const KEEP: &str = "keep_restrictions";
-    query::check_flag(call.raw_query(), KEEP)?;
-    Ok(if query::has_flag(call.raw_query(), KEEP) { Restrictions::Keep } else { Restrictions::MayLapse })
-}
-
 /// A move is complete when this responds, so the mount's UUID serves as the migration ID.
 pub(crate) async fn remount(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
     let (caller, body) = matched.body(call).await?;
@@ -114,10 +107,9 @@ pub(crate) async fn remount(api: &VaultApi, matched: &RouteMatch, call: &mut Cal
         return Err(invalid("both 'from' and 'to' path must be specified as a string"));
     };
     let from = from.trim_matches('/');
-    let restrictions = restrictions(call)?;
     call.audit.set_name(to.trim_matches('/'));
     if let Some(from) = from.strip_prefix("auth/") {
-        return crate::auth_moves::remount(api, &caller, from, &to, restrictions, &mut call.audit).await;
+        return crate::auth_moves::remount(api, &caller, from, &to, &mut call.audit).await;
     }
     let mount = api
         .secret_mounts
@@ -129,7 +121,7 @@ pub(crate) async fn remount(api: &VaultApi, matched: &RouteMatch, call: &mut Cal
         _ => String::new(),
     };
     let permit = caller.permit(MoveMount((mount, MountPath::parse(&to).map_err(invalid)?)))?;
-    api.secret_mounts.remount(&permit, restrictions, &mut call.audit).await?;
+    api.secret_mounts.remount(&permit, &mut call.audit).await?;
     Ok(Reply::flattened(&json!({ "migration_id": id })))
 }
 

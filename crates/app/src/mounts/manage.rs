@@ -14,7 +14,7 @@ use hyperion_vault_core::state::table::{cluster_settings, kv_mounts, secrets};
 use hyperion_vault_core::time::Timestamp;
 
 use super::version::Switch;
-use super::{Restrictions, SecretMounts, built_in_settings};
+use super::{SecretMounts, built_in_settings, restrictions};
 use crate::error::AppError;
 use crate::mounts::MountChange;
 use crate::state::scan::scan_table;
@@ -192,7 +192,6 @@ impl SecretMounts {
         &self,
         permit: &Permit<call::TuneMount>,
         change: &KvMountChange,
-        restrictions: Restrictions,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let version_after = |current| match change.version()? {
@@ -215,7 +214,7 @@ impl SecretMounts {
         if change.version()? == Some(KvVersion::V2)
             && self.containing(path)?.is_some_and(|mount| mount.version() == KvVersion::V1)
         {
-            restrictions.check_upgrade(&self.replica.view(), permit.caller(), path).await?;
+            restrictions::check_upgrade(&self.replica.view(), permit.caller(), path).await?;
         }
         let tune = |mount: &mut KvMount| {
             if mount.engine.is_none() {
@@ -254,7 +253,6 @@ impl SecretMounts {
     pub async fn remount(
         &self,
         permit: &Permit<call::MoveMount>,
-        restrictions: Restrictions,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let (from, to) = permit.target();
@@ -267,7 +265,7 @@ impl SecretMounts {
         // Offboarding follows the move by this record.
         audit.set_mount(from.additional_path());
         audit.set_name(to.as_str());
-        restrictions.check_move(&self.replica.view(), permit.caller(), from.path(), to.as_str()).await?;
+        restrictions::check_move(&self.replica.view(), permit.caller(), from.path(), to.as_str()).await?;
         let relocate = |mount: &mut KvMount| {
             mount.moved_from = Some(std::mem::replace(&mut mount.path, to.clone()));
             Ok(())
@@ -371,7 +369,7 @@ impl SecretMounts {
             && let Some(to) = path.filter(|to| to.as_str() != mount.path.as_str())
         {
             let from = mount.path.as_str().to_owned();
-            Restrictions::Keep.check_move(&self.replica.view(), permit.caller(), &from, to.as_str()).await?;
+            restrictions::check_move(&self.replica.view(), permit.caller(), &from, to.as_str()).await?;
             audit.set_effect(AccessEffect::Remounted {
                 from,
                 to: to.as_str().to_owned(),

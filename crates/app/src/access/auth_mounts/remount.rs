@@ -18,7 +18,7 @@ use hyperion_vault_core::state::{Command, Outcome, Refusal};
 use super::{AuthMounts, TOKEN_MOUNT, affected_policies, check_path};
 use crate::access::logins::move_credential;
 use crate::error::AppError;
-use crate::mounts::Restrictions;
+use crate::mounts::restrictions;
 use crate::state::replica::{ChangeError, request};
 use crate::state::scan::scan_settings;
 
@@ -36,7 +36,6 @@ impl AuthMounts {
     pub async fn remount(
         &self,
         permit: &Permit<call::MoveAuthMethod>,
-        restrictions: Restrictions,
         audit: &mut AuditContext,
     ) -> Result<AuthMount, AppError> {
         let (from, to) = permit.target();
@@ -49,8 +48,7 @@ impl AuthMounts {
         check_paths(from, to)?;
         for route in affected_policies::ROUTES {
             let old = format!("{route}/{from}");
-            restrictions
-                .check_move(&self.replica.view(), permit.caller(), &old, &format!("{route}/{to}"))
+            restrictions::check_move(&self.replica.view(), permit.caller(), &old, &format!("{route}/{to}"))
                 .await?;
         }
         let policies = affected_policies::describe(&self.replica.view(), permit.caller(), from, to).await?;

@@ -17,7 +17,7 @@ use super::{PAGE_LEASES, Revoked};
 use crate::access::auth_mounts::AuthMounts;
 use crate::engines::Engines;
 use crate::error::AppError;
-use crate::mounts::{Disabled, Restrictions};
+use crate::mounts::Disabled;
 use crate::ports::View;
 use crate::state::replica::request;
 
@@ -90,11 +90,10 @@ impl Engines {
         &self,
         methods: &AuthMounts,
         permit: &Permit<call::MoveAuthMethod>,
-        restrictions: Restrictions,
         audit: &mut AuditContext,
     ) -> Result<[u8; 16], AppError> {
         let before = self.replica.view();
-        let mount = Box::pin(methods.remount(permit, restrictions, audit)).await?;
+        let mount = Box::pin(methods.remount(permit, audit)).await?;
         self.await_ended_tokens(before, audit).await?;
         Ok(*mount.accessor.as_bytes())
     }

@@ -4,7 +4,7 @@
 use hyperion_vault_app::access::logins::{Entry, Mode};
 use hyperion_vault_app::cluster_settings::auth_name;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::mounts::{MountChange, Restrictions};
+use hyperion_vault_app::mounts::MountChange;
 use hyperion_vault_app::state::replica::request;
 use hyperion_vault_app_governance::review::{Scope, Subject, SubjectKind};
 use hyperion_vault_audit::Action;
@@ -182,7 +182,7 @@ async fn apply(
         audit.set_action(Action::MountMove, 200);
         let to = auth_name(edits.value("path").trim_matches('/'))?;
         let permit = caller.permit(call::MoveAuthMethod((path, to.clone())))?;
-        ui.engines.move_auth_method(&ui.auth_methods, &permit, Restrictions::Keep, audit).await?;
+        ui.engines.move_auth_method(&ui.auth_methods, &permit, audit).await?;
         return Ok((NoticeKind::Moved, to));
     }
     if form.button("configure").is_some() {

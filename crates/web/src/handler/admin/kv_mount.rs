@@ -2,7 +2,7 @@
 //! restores or deletes a disabled one.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::mounts::{Disabled, KvMountChange, MountChange, NewKvMount, Restrictions};
+use hyperion_vault_app::mounts::{Disabled, KvMountChange, MountChange, NewKvMount};
 use hyperion_vault_app::state::replica::request;
 use hyperion_vault_audit::{Action, AuditContext};
 use hyperion_vault_core::auth::KvMount;
@@ -176,16 +176,12 @@ async fn apply(
         }
         Target::Enabled(mount) if form.button("move").is_some() => {
             record(Action::MountMove, mount.path());
-            mounts
-                .remount(&caller.permit(call::MoveMount((mount, path()?)))?, Restrictions::Keep, audit)
-                .await?;
+            mounts.remount(&caller.permit(call::MoveMount((mount, path()?)))?, audit).await?;
             NoticeKind::Moved
         }
         Target::Enabled(mount) => {
             record(Action::MountUpdate, mount.path());
-            mounts
-                .tune(&caller.permit(call::TuneMount(mount))?, &settings, Restrictions::Keep, audit)
-                .await?;
+            mounts.tune(&caller.permit(call::TuneMount(mount))?, &settings, audit).await?;
             NoticeKind::Saved
         }
         Target::Disabled(mount) if form.button("delete").is_some() => {

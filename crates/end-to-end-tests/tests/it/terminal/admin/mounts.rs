@@ -3,6 +3,8 @@
 use serde_json::json;
 
 use super::{Cli, start};
+use crate::agreement::caller::Caller;
+use crate::vault::ADMIN;
 use crate::web_ui::tab::Tab;
 
 #[test]
@@ -97,16 +99,22 @@ async fn a_change_of_paths_lifts_no_deny() {
         cli.ok(line);
         reader.expect(&format!("secret get {secret}"), 4, "denied");
     }
-    // Terraform moves the mount before it rewrites the policies.
-    cli.ok("write sys/remount from=hr to=money");
+    // Regression test: Vault's clients were not stopped.
+    cli.expect("write sys/remount from=hr to=money", 1, "in hr/ but not in money/: wide;");
+    // Terraform and hvac repeat the version with every tune.
+    let unchanged = r#"POST /v1/sys/mounts/hr/tune {"options":{"version":"2"},"description":"people"}"#;
+    Caller::sign_in(&vault, ADMIN).await.expect(unchanged, 204).await;
 }
 
 /// Regression test: after the upgrade, the broader rule allowed writing what had been read-only.
-#[test]
-fn an_upgrade_lifts_no_narrower_rule() {
+#[tokio::test]
+async fn an_upgrade_lifts_no_narrower_rule() {
     let vault = start();
     let cli = Cli::admin(&vault);
     cli.ok("mount create kv --kv-version 1");
     cli.create_policy("dev", &[("kv/*", "read,update"), ("kv/prod/*", "read")]);
     cli.expect("mount edit kv --upgrade --yes", 1, "in kv/ but not in kv/data/: dev;");
+    let api = Caller::sign_in(&vault, ADMIN).await;
+    let refused = api.expect(r#"POST /v1/sys/mounts/kv/tune {"options":{"version":"2"}}"#, 400).await;
+    assert!(refused.contains("in kv/ but not in kv/data/: dev;"), "{refused}");
 }
