@@ -78,6 +78,7 @@ use crate::cluster::STALE_HEADER;
 use crate::layers::{ALLOW_BROKEN_HEADER, LAYERS_HEADER, LAYERS_VERSION, SOURCES_HEADER, STORED_FORM};
 use crate::material::MERGE_PATCH_MEDIA_TYPE;
 use crate::projects::PLAN_HEADER;
+use crate::protection::ALLOW_TOKENLESS_READS_HEADER;
 use idempotency::{IDEMPOTENCY_KEY, KeyedWrite};
 use path::Path;
 use refusal::refusal;
@@ -110,6 +111,7 @@ pub struct Client {
     reads_stored: bool,
     reads_sources: bool,
     allows_broken: bool,
+    allows_tokenless_reads: bool,
     /// The path of the KV mount, if one was selected.
     mount: Option<String>,
     on_lookalike: Option<locate::LookalikeHandler>,
@@ -236,6 +238,7 @@ impl Client {
             reads_stored: false,
             reads_sources: false,
             allows_broken: false,
+            allows_tokenless_reads: false,
             on_plan: None,
             confirmed_plan: None,
             on_progress: |_| {},
@@ -444,6 +447,9 @@ impl Client {
         }
         if self.allows_broken {
             request = request.header(ALLOW_BROKEN_HEADER, "true");
+        }
+        if self.allows_tokenless_reads {
+            request = request.header(ALLOW_TOKENLESS_READS_HEADER, "true");
         }
         if let Some(plan) = &self.confirmed_plan {
             request = request.header(PLAN_HEADER, plan);

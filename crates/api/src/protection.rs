@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+/// With the value `true`, a change is made even if a value that needed a token then needs none.
+pub const ALLOW_TOKENLESS_READS_HEADER: &str = "x-allow-tokenless-reads";
+
 /// `POST /v1/admin/access/tokenless`: the change to plan, in exactly one of the fields. Nothing is changed.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -114,6 +114,9 @@ pub struct ChangeRequest {
     /// Whether the `removals` are deleted or go to another mount, so that no rotation's `login_secret` can follow them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub leaves_mount: bool,
+    /// Only for a check, in place of `edits`: secrets that are about to be copied or moved, with their destinations.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub transfers: BTreeMap<String, String>,
 }
 
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]

@@ -166,6 +166,9 @@ fn hint_for(error: &ClientError) -> Option<String> {
         _ if error.has_code(ErrorCode::ProjectNotFound) => Some(
             "check the name with `hyperion-vault project list`; an admin adopts an existing folder with `project create NAME`",
         ),
+        _ if error.has_code(ErrorCode::ProtectionLost) => {
+            Some("to make the change anyway, pass --allow-tokenless-reads")
+        }
         (ClientError::Unreadable, _) => Some(UPGRADE_HINT),
         _ if error.has_code(ErrorCode::UnknownParameter) => Some(UPGRADE_HINT),
         (ClientError::Refused { message, .. }, _) if message.starts_with(UNKNOWN_BODY) => Some(UPGRADE_HINT),

@@ -43,6 +43,11 @@ pub(crate) fn reply(error: &RequestError) -> Reply {
             code,
             &[&format!("{text}; to do it anyway, send the header `X-Allow-Broken: true`")],
         ),
+        AppError::Rejected(ErrorCode::ProtectionLost, _) => Reply::errors(
+            400,
+            code,
+            &[&format!("{text}; to do it anyway, send the header `X-Allow-Tokenless-Reads: true`")],
+        ),
         AppError::Conflict(_) | AppError::NotForced(_) => Reply::errors(400, code, &[&text]),
         AppError::External(_) => Reply::errors(500, code, &[&text]),
         _ => Reply::errors(status, code, &[&text]),

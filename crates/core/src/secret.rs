@@ -162,6 +162,10 @@ pub struct Hidden {
     /// Whether this is an unfinished copy rather than a deleted secret.
     #[n(3)]
     pub is_copy: bool,
+    /// Set if a project protected the secret when it was deleted, so that it must not come back without protection. Never
+    /// `Some(false)`.
+    #[n(4)]
+    pub was_protected: Option<bool>,
 }
 
 /// The stored record of a secret. Its values are stored separately, as [`Version`]s.

@@ -97,7 +97,8 @@ impl Migration<'_> {
     /// [`MigrationError`] if the run can't start or continue.
     pub async fn run(self) -> Result<Report, MigrationError> {
         let Migration { mut source, destination, nodes, options, progress, entropy } = self;
-        let destination = Destination::new(destination);
+        let destination =
+            Destination::new(destination.allowing_tokenless_reads(options.allows_tokenless_reads));
         preflight::check_nodes(&nodes, options.allows_tokenless_reads).await?;
         let servers = preflight::identify(&mut source, &destination).await?;
         let was_token_accepted = preflight::check_source_token(&source).await?;

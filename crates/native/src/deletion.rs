@@ -78,7 +78,7 @@ pub(crate) async fn undelete(secrets: &Secrets, call: &mut Call) -> HandlerResul
     let permit = principal.authorize(Operation::Restore, &name)?;
     let id = body.id.as_deref().map(parse_id).transpose()?;
     let secret = match &version {
-        None => secrets.undelete(permit, id, call.is_unprotected(&name)?, &mut call.audit).await?,
+        None => secrets.undelete(permit, id, &mut call.audit).await?,
         Some(version) => {
             let number = parse_version(version)?;
             call.audit.version(number.get());

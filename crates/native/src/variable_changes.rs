@@ -46,7 +46,16 @@ pub(crate) async fn change(projects: &Projects, mounts: &SecretMounts, call: &mu
 /// This spends no use of the token, so it reports no conflict, which would tell whether a value equals a stored one.
 pub(crate) async fn check(projects: &Projects, call: &mut Call) -> HandlerResult {
     let (caller, request) = call.principal_with::<ChangeRequest>().await?;
-    if request.edits.is_empty() && (1..=EDITS_MAX).contains(&request.removals.len()) {
+    if request.edits.is_empty()
+        && request.removals.is_empty()
+        && (1..=EDITS_MAX).contains(&request.transfers.len())
+    {
+        return crate::move_copy::check(&projects.secrets, &projects.mounts, &caller, &request.transfers);
+    }
+    if request.edits.is_empty()
+        && request.transfers.is_empty()
+        && (1..=EDITS_MAX).contains(&request.removals.len())
+    {
         let names = request.removals.iter().map(|name| {
             call.mount().name(name).map_err(|rule| AppError::Invalid(format!("a name in removals {rule}")))
         });
@@ -118,9 +127,9 @@ fn variables<'a>(projects: &'a Projects, call: &Call) -> Variables<'a> {
 }
 
 fn parse_change(request: &ChangeRequest) -> Result<(Vec<Edit>, Options), AppError> {
-    if !request.removals.is_empty() {
+    if !request.removals.is_empty() || !request.transfers.is_empty() {
         return Err(AppError::Invalid(format!(
-            "only a check without edits takes removals, and at most {EDITS_MAX}"
+            "only a check without edits takes removals or transfers, and at most {EDITS_MAX}"
         )));
     }
     let maps = BTreeSet::from_iter(request.edits.iter().map(|edit| &edit.map));

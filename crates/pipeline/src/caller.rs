@@ -7,6 +7,7 @@ use axum::http::Method;
 use axum::http::header::HOST;
 use axum::http::uri::Authority;
 use hyperion_vault_api::layers::{ALLOW_BROKEN_HEADER, LAYERS_HEADER, STORED_FORM};
+use hyperion_vault_api::protection::ALLOW_TOKENLESS_READS_HEADER;
 use hyperion_vault_app::access::authentication::{Authenticator, LockoutGuard, ReadAuth, Reader};
 use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::error::AppError;
@@ -53,11 +54,14 @@ impl Call {
         Ok(principal)
     }
 
-    /// Tells the use cases how to check this request's writes to environments.
+    /// Tells the use cases how to check this request's writes.
     fn describe_writer(&self, principal: &Principal) {
         let has = |header, value: &str| self.headers.get(header).is_some_and(|sent| sent == value);
         if has(ALLOW_BROKEN_HEADER, "true") {
             request::insist();
+        }
+        if has(ALLOW_TOKENLESS_READS_HEADER, "true") {
+            request::allow_tokenless_reads();
         }
         if has(LAYERS_HEADER, STORED_FORM) {
             request::use_stored_form();
@@ -160,11 +164,6 @@ impl Call {
     #[must_use]
     pub fn could_read(&self, principal: &Principal, name: &SecretName) -> bool {
         self.guard.access.could_read(principal, name, self.client)
-    }
-
-    /// Whether a secret of this name needs no token, although it would need one in a project.
-    pub fn is_unprotected(&self, name: &SecretName) -> Result<bool, RequestError> {
-        Ok(self.guard.access.is_unprotected(name)?)
     }
 
     /// Authenticates a reader and parses the JSON body.

@@ -95,6 +95,7 @@ impl Projects {
             self.secrets.prepare_steps(InternalCall, &first.secrets, mount, is_dry_run, audit).await?;
         let expected = [prepared.as_slice(), first.commands.as_slice()].concat();
         let checked = Box::pin(self.check_variables(permit, change, &first, &expected)).await?;
+        self.check_protection(&self.replica.view(), permit, &first)?;
         let report = |plan| -> Result<ChangeReport, ChangeError> {
             let mut report = self.report(permit, plan)?;
             report.warnings.extend(checked.warnings.iter().cloned());
@@ -111,6 +112,7 @@ impl Projects {
             if plan.secrets != first.secrets || !checked.holds(view, &plan)? {
                 return Err(ChangeError::Refused(Refusal::CopyIncomplete));
             }
+            self.check_protection(view, permit, &plan)?;
             let commands: Vec<Command> = prepared.iter().chain(&plan.commands).cloned().collect();
             Ok((commands, plan))
         };

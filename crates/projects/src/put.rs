@@ -298,6 +298,9 @@ impl<'c> Planner<'_, 'c> {
         for original in originals {
             let name = folder::relocated(&original.name, from, to)?;
             if !names_only {
+                if !secrets::exists(&**self.view, &name)? {
+                    self.projects.secrets.check_copy_stays_denied(self.view, &original.name, &name)?;
+                }
                 self.provide_secret(name, Content::ValueOf(original.name))?;
             } else if original.format == SecretFormat::Map {
                 self.provide_secret(name, Content::NamesOf(original.name))?;

@@ -77,6 +77,12 @@ impl Client {
         Client { allows_broken, ..self }
     }
 
+    /// Selects whether changes are made even if a value that needed a token then needs none.
+    #[must_use]
+    pub fn allowing_tokenless_reads(self, allows_tokenless_reads: bool) -> Client {
+        Client { allows_tokenless_reads, ..self }
+    }
+
     /// Like [`Client::read_secret`]. If the client has a [handler](Client::on_environment) and `name` is an environment, it
     /// gives all secrets that supply that, from one state. Each comes with whether its variable keeps the case of its name.
     pub async fn read_sources(&self, name: &str) -> Result<Vec<(SecretMaterial, bool)>, ClientError> {
@@ -186,7 +192,12 @@ impl Client {
         to: &str,
         history: bool,
     ) -> Result<SecretMetadata, ClientError> {
-        self.relocate(name, "/copy", to, |to| json!(CopyRequest { to, history })).await
+        self.relocate(name, "/copy", to, |to| json!(CopyRequest { to, history, fixed: false })).await
+    }
+
+    /// `POST /v1/secrets/{name}/copy`, into a secret that keeps the current value because it is not rotated.
+    pub async fn copy_secret_fixed(&self, name: &str, to: &str) -> Result<SecretMetadata, ClientError> {
+        self.relocate(name, "/copy", to, |to| json!(CopyRequest { to, history: false, fixed: true })).await
     }
 
     /// `POST /v1/shares/open`: returns the value and consumes the share.

@@ -118,6 +118,13 @@ impl AccessReview {
                 let after = tokenless.collect(&*view, Omitted::Project(folder))?.build();
                 compare(&view, &format!("{folder}/"), &before, |name| after.covers(name))
             }
+            Kind::Project(FolderChange::Shared(logins)) => {
+                let mut effects = Effects::default();
+                for login in logins.iter().filter(|login| !before.covers(login)) {
+                    secrets::get(&*view, login)?.into_iter().for_each(|secret| effects.protect(secret));
+                }
+                Ok(effects)
+            }
             Kind::Policy(name, policy) => {
                 let mut after = tokenless.collect(&*view, Omitted::Policy(name))?;
                 policy.iter().for_each(|policy| after.add_policy(policy));

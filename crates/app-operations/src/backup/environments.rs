@@ -8,10 +8,11 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::grants::KeySet;
+use hyperion_vault_app::state::replica::protection_check::protects;
 use hyperion_vault_core::auth::{ClusterSetting, SettingKind};
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::project::{Environment, EnvironmentId, Project};
-use hyperion_vault_core::project_rename::changes_of;
+use hyperion_vault_core::project::{Environment, EnvironmentId, Place, Project};
+use hyperion_vault_core::project_rename::{Rename, changes_of};
 use hyperion_vault_core::state::AccessRecord;
 use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::sealed::Sealable;
@@ -55,6 +56,15 @@ impl BackedUpEnvironments {
 
     pub(super) fn is_empty(&self) -> bool {
         self.names.is_empty()
+    }
+
+    /// Whether a project protected `name` when the backup was taken, or has since and was then renamed.
+    pub(super) fn was_protected(&self, name: &SecretName, live: &[Project]) -> bool {
+        let mut renames = live.iter().flat_map(|project| project.renames.iter().flatten());
+        let is_moved = |rename: &Rename| {
+            rename.at > self.taken_at && Place { path: rename.from.clone(), is_folder: true }.contains(name)
+        };
+        self.projects.iter().any(|project| protects(project, name)) || renames.any(is_moved)
     }
 
     /// Compares the backup's environments with those of the `live` projects.

@@ -5,6 +5,7 @@ mod entities;
 mod idempotency;
 mod lockouts;
 mod presented_token;
+mod refused_token;
 mod replication;
 mod service_acls;
 mod templated_acls;
@@ -61,7 +62,7 @@ pub struct Authenticator {
     grants: Arc<GrantVerifier>,
     readers: Allowlist,
     scrapers: Allowlist,
-    tokenless: TokenlessReads,
+    tokenless: Arc<TokenlessReads>,
     uses: Arc<TokenUses>,
     service_acls: Arc<ServiceAcls>,
     verified: DerivedCache<TokenFingerprint, Verified>,
@@ -115,7 +116,10 @@ impl Authenticator {
     ) -> Authenticator {
         let service_acls = Arc::default();
         let verified = DerivedCache::new(VERIFIED_BYTES_MAX).with_shared_part(Verified::acl_address);
-        let tokenless = TokenlessReads::new(read_auth, Arc::clone(&grants));
+        let tokenless = Arc::new(TokenlessReads::new(read_auth, Arc::clone(&grants)));
+        if read_auth == ReadAuth::Protected {
+            replica.check_protection_with(Arc::clone(&tokenless) as Arc<_>);
+        }
         Authenticator { replica, grants, readers, scrapers, tokenless, uses, service_acls, verified }
     }
 
@@ -136,7 +140,7 @@ impl Authenticator {
         client: IpAddr,
         audit: &mut AuditContext,
     ) -> Result<Principal, AppError> {
-        let (detail, token) = match token.map(|token| self.principal(token, client)) {
+        let (detail, problem) = match token.map(|token| self.principal(token, client)) {
             Some(Ok(principal)) => {
                 audit.caller(&principal);
                 return Ok(principal);
@@ -154,7 +158,10 @@ impl Authenticator {
             None => ("no bearer token", TokenProblem::Missing),
         };
         audit.detail(detail);
-        Err(AppError::Unauthenticated { detail, token })
+        if let Some(token) = token.filter(|_| problem != TokenProblem::Unknown) {
+            self.audit_refused(token, audit)?;
+        }
+        Err(AppError::Unauthenticated { detail, token: problem })
     }
 
     /// Verifies the token of a request that is already audited and still in progress.

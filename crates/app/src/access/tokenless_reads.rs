@@ -18,6 +18,7 @@ use crate::ports::View;
 use crate::state::derived::DerivedCache;
 use crate::state::grants::GrantVerifier;
 use crate::state::replica::Replica;
+use crate::state::replica::protection_check::ProtectionSource;
 use crate::state::scan::{scan_settings, scan_table};
 
 /// Shown in API responses, the log, `status` and the web UI. ASCII, because it is also sent as a header.
@@ -103,6 +104,9 @@ impl TokenlessReads {
                 && omitted != Omitted::Project(&project.folder)
             {
                 builder.add_project(&project.folder);
+                for login in project.logins().iter().filter(|login| login.is_protected()) {
+                    builder.add_secret(&login.path);
+                }
             }
         }
         for row in scan_table::<StoredPolicy>(rows).small_pages() {
@@ -114,6 +118,12 @@ impl TokenlessReads {
             }
         }
         Ok(builder)
+    }
+}
+
+impl ProtectionSource for TokenlessReads {
+    fn protection_in(&self, view: &View) -> Result<Arc<Protection>, AppError> {
+        self.cached(view)
     }
 }
 

@@ -109,13 +109,14 @@ impl Secrets {
             return self.delete_with(name, expected, audit, command).await;
         }
         let name = permit.name_for(Operation::Hide)?;
-        self.delete_with(name, expected, audit, |_, secret, _| {
+        self.delete_with(name, expected, audit, |view, secret, _| {
             Ok(Command::HideSecret(HideSecret {
                 name: name.clone(),
                 id: Some(secret.id),
                 expected: expected.map(|_| secret.current),
                 keep_for: self.deleted_retention,
                 author: author.clone(),
+                is_protected: self.replica.deletion_mark(view, name)?,
             }))
         })
         .await
@@ -157,13 +158,11 @@ impl Secrets {
     /// deleted, as Vault clients do, undeletes that version.
     ///
     /// # Errors
-    /// [`AppError::NotFound`] if there is nothing to undelete, or [`AppError::Conflict`] if the name has been reused, or if
-    /// the secret was an environment and its name now `is_unprotected`, so that it could be read without a token.
+    /// [`AppError::NotFound`] if there is nothing to undelete, or [`AppError::Conflict`] if the name has been reused.
     pub async fn undelete(
         &self,
         permit: SecretPermit,
         id: Option<SecretId>,
-        is_unprotected: bool,
         audit: &mut AuditContext,
     ) -> Result<Secret, AppError> {
         let name = permit.name_for(Operation::Restore)?;
@@ -178,9 +177,6 @@ impl Secrets {
             return changed_secret(self.replica.change(command, audit).await?);
         }
         let hidden = self.replica.check_state(|view| find_deleted(view, name, id)).await?;
-        if is_unprotected {
-            environments::refuse_former_environment(&self.replica.view(), &hidden)?;
-        }
         let secret = self.undelete_hidden(hidden.name, audit).await?;
         environments::warn_of_undeletion(&self.replica.view(), &secret);
         Ok(secret)
@@ -297,6 +293,7 @@ impl Secrets {
         hidden: SecretName,
         audit: &mut AuditContext,
     ) -> Result<Secret, AppError> {
+        self.replica.check_state(|view| Ok(self.replica.check_undeletion(view, &hidden)?)).await?;
         let command = Command::UndeleteSecret(UndeleteSecret { hidden });
         match self.replica.change(command, audit).await {
             Ok(effect) => changed_secret(effect),

@@ -7,9 +7,8 @@ use hyperion_vault_core::auth::{ClusterSetting, SettingKind};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::project::{Environment, EnvironmentName, Project};
 use hyperion_vault_core::secret::{Secret, SecretFormat};
-use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
-use hyperion_vault_core::state::table::{histories, secrets};
+use hyperion_vault_core::state::table::secrets;
 
 use crate::error::AppError;
 use crate::ports::View;
@@ -43,20 +42,6 @@ pub(super) fn warn_of_arrival(view: &View, name: &SecretName) {
             "{name} is an environment, so the holders of {write_role} and {read_role} can read it"
         ));
     }
-}
-
-/// Refuses to undelete a map that a project created, because that project no longer protects its name. No other map has its
-/// own retention by age.
-pub(super) fn refuse_former_environment(view: &View, deleted: &Secret) -> Result<(), AppError> {
-    let name = deleted.name.visible();
-    let Some((folder, _)) = name.as_str().rsplit_once('/') else { return Ok(()) };
-    if histories::settings(&**view, &deleted.name)?.keep_for.is_none() {
-        return Ok(());
-    }
-    let command = ShellCommand::new("project create").operands([folder]);
-    Err(AppError::Conflict(format!(
-        "{name} was an environment, and outside a project it could be read without a token; first run `{command}`"
-    )))
 }
 
 /// `secret` has been undeleted, which brings back nothing else of a deleted environment.

@@ -126,7 +126,7 @@ impl Secrets {
         let look = |view: &View| {
             let source = expected_secret(view, from, expected)?;
             if deleted.is_some() {
-                self.denying_policies.check_move(view, from, to)?;
+                self.denying_policies.check(view, Renamed::Secret, from, to)?;
                 self.replica.check_is_unshared(view, from)?;
             }
             Ok(source)
@@ -142,6 +142,22 @@ impl Secrets {
         let copy = self.copy(&job, expected, audit).await?;
         environments::warn_of_arrival(&self.replica.view(), to);
         Ok(copy)
+    }
+
+    /// Fails as one of these copies or moves would, if it left a protected value readable without a token. Each pair has a
+    /// source and its destination.
+    pub fn check_transfers(&self, pairs: &[(&SecretName, &SecretName)]) -> Result<(), AppError> {
+        self.replica.check_transfers(&self.replica.view(), pairs)
+    }
+
+    /// Fails if a policy denies reading `from`, but not its copy at `to`.
+    pub fn check_copy_stays_denied(
+        &self,
+        view: &View,
+        from: &SecretName,
+        to: &SecretName,
+    ) -> Result<(), AppError> {
+        self.denying_policies.check(view, Renamed::Copy, from, to)
     }
 
     /// Stages a move that the caller has authorized, and returns the command that completes it.
@@ -172,7 +188,11 @@ impl Secrets {
         let kms_timeout = KeyTimeout::within(RESEAL_TIMEOUT);
         let mut staged = BTreeSet::new();
         for _ in 0..ROUNDS_MAX {
-            let look = |view: &View| job.source(view, self.replica.now(view)?, expected);
+            let look = |view: &View| {
+                let found = job.source(view, self.replica.now(view)?, expected)?;
+                self.replica.check_transfers(view, &[(job.from, job.to)])?;
+                Ok(found)
+            };
             let (view, source) = self.replica.check_state(look).await?;
             self.stage(job, &view, &source, &mut staged, kms_timeout).await?;
             drop(view);

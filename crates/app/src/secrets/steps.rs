@@ -157,6 +157,7 @@ impl Secrets {
                         expected: None,
                         keep_for: retention_left(steps, to, hidden, now),
                         author: hidden.by.clone(),
+                        is_protected: self.replica.protection_mark(to)?,
                     }));
                 }
                 SecretStep::Hide(name, id) => commands.push(Command::HideSecret(HideSecret {
@@ -165,6 +166,7 @@ impl Secrets {
                     expected: None,
                     keep_for: self.deleted_retention,
                     author: audit.author(),
+                    is_protected: self.replica.protection_mark(name)?,
                 })),
                 SecretStep::Undelete(name, id) => {
                     commands

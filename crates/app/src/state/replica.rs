@@ -2,6 +2,7 @@
 
 mod field_levels;
 mod floor;
+pub mod protection_check;
 pub mod request;
 mod sealed_records;
 mod shared_logins;
@@ -56,6 +57,7 @@ pub struct Replica {
     name_locks: Vec<Mutex<()>>,
     grants_lock: Mutex<()>,
     write_check: OnceLock<Box<dyn WriteCheck>>,
+    protection: OnceLock<Arc<dyn protection_check::ProtectionSource>>,
     /// Serializes this node's writes that were checked together with other secrets.
     exclusive_lock: Mutex<()>,
     prepared: OnceLock<()>,
@@ -137,6 +139,7 @@ impl Replica {
             name_locks: (0..NAME_LOCKS).map(|_| Mutex::new(())).collect(),
             grants_lock: Mutex::new(()),
             write_check: OnceLock::new(),
+            protection: OnceLock::new(),
             exclusive_lock: Mutex::new(()),
             prepared: OnceLock::new(),
             grants: OnceLock::new(),

@@ -8,6 +8,7 @@ use hyperion_vault_core::project::LoginPrefix;
 
 use super::change::ChangeOptions;
 use super::parse_environment;
+use crate::insist::AllowTokenlessReads;
 
 /// Let environments inherit the variables of others or of a login, or end that.
 ///
@@ -16,7 +17,8 @@ use super::parse_environment;
 /// inherit this one follow the change. The command first shows who gains or loses access.
 ///
 /// With --as, the layer is a secret with a username and a password, such as a rotating database login. An admin, or an
-/// owner of the project that contains it, must add it or first share it with `project share`.
+/// owner of the project that contains it, must add it or first share it with `project share`. From then on, reading
+/// the login needs a token.
 #[derive(Args)]
 #[command(
     group(ArgGroup::new("change").required(true).multiple(true)),
@@ -43,6 +45,8 @@ pub(super) struct LayerArgs {
     /// Make the change even if an environment then cannot start, or a policy can no longer read it
     #[arg(long)]
     allow_broken: bool,
+    #[command(flatten)]
+    tokenless: AllowTokenlessReads,
     #[command(flatten)]
     options: ChangeOptions,
 }
@@ -73,6 +77,8 @@ pub(super) struct ShareArgs {
     #[arg(long, value_name = "PROJECT", value_delimiter = ',', group = "change")]
     withdraw: Vec<String>,
     #[command(flatten)]
+    tokenless: AllowTokenlessReads,
+    #[command(flatten)]
     options: ChangeOptions,
 }
 
@@ -92,12 +98,13 @@ impl LayerArgs {
             allow_broken: self.allow_broken,
             ..LayersRequest::default()
         };
-        change(client, &self.name, &request, &self.options).await
+        change(&self.tokenless.apply(client), &self.name, &request, &self.options).await
     }
 }
 
 impl ShareArgs {
     pub(super) async fn run(&self, client: &Client) -> anyhow::Result<()> {
+        let client = &self.tokenless.apply(client);
         let request = LayersRequest {
             environments: self.environment.clone(),
             share_with: self.with.clone(),

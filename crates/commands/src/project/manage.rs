@@ -23,7 +23,7 @@ use super::{Project, overview, parse_environment, temporary};
 use crate::admin::access::kept::{EndKept, Loss, Lost};
 use crate::duration::parse_secs;
 use crate::failure::{report_notice, with_hint, with_upgrade_hint};
-use crate::insist::Insist;
+use crate::insist::{AllowTokenlessReads, Insist};
 use crate::output::{self, Format, printable};
 use crate::remote::{MountRemote, block_on};
 
@@ -214,6 +214,8 @@ struct Delete {
     #[command(flatten)]
     insist: Insist,
     #[command(flatten)]
+    tokenless: AllowTokenlessReads,
+    #[command(flatten)]
     options: ChangeOptions,
 }
 
@@ -233,7 +235,9 @@ pub fn run(args: &ProjectArgs) -> anyhow::Result<()> {
             ProjectCommand::Rename(options) => {
                 rename(&options.insist.apply(&client), &args.remote, options).await
             }
-            ProjectCommand::Delete(args) => delete(&args.insist.apply(&client), args).await,
+            ProjectCommand::Delete(args) => {
+                delete(&args.tokenless.apply(&args.insist.apply(&client)), args).await
+            }
         }
     })
 }

@@ -13,7 +13,7 @@ use super::precondition::Precondition;
 use super::{count, deletions, print_changed};
 use crate::failure::with_hint;
 use crate::http_status::{CONFLICT, NOT_FOUND};
-use crate::insist::Insist;
+use crate::insist::{AllowTokenlessReads, Insist};
 use crate::output::{self, Format, line, or_dash, report_error, table, whole_secs};
 
 /// Show a secret's version history, with authors, times and the changed keys of a map.
@@ -73,6 +73,8 @@ pub(super) struct UndeleteArgs {
     #[arg(long, conflicts_with_all = ["id", "version"])]
     all: bool,
     #[command(flatten)]
+    tokenless: AllowTokenlessReads,
+    #[command(flatten)]
     format: Format,
 }
 
@@ -101,6 +103,7 @@ pub(super) async fn roll_back(client: &Client, args: &RollbackArgs) -> anyhow::R
 }
 
 pub(super) async fn undelete(client: &Client, args: &UndeleteArgs) -> anyhow::Result<()> {
+    let client = &args.tokenless.apply(client);
     if let Some(version) = args.version {
         let restored = client.undelete(&args.name, None, Some(version)).await.map_err(with_hint)?;
         return print_changed(

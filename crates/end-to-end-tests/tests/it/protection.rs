@@ -1,6 +1,8 @@
 //! With default settings, a secret in a project or under a `deny` needs a token, and a write returns no value to a
 //! caller who could not read it. Any allowed address used to read them, whatever the rules said.
 
+mod changes;
+
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
@@ -81,7 +83,7 @@ async fn project_needs_a_token_that_may_read() {
     expect_reads(&vault, "", "store/prod", 401).await;
     cli(
         &vault,
-        "project delete store --keep-secrets --yes",
+        "project delete store --keep-secrets --allow-tokenless-reads --yes",
         "can then read store/dev, store/loose/key, store/prod",
     );
     expect_reads(&vault, "", "store/prod", 200).await;
@@ -106,9 +108,21 @@ async fn project_needs_a_token_that_may_read() {
 async fn environment_is_undeleted_only_into_a_project() {
     let vault = start(&[], &[]).await;
     cli(&vault, "project create shop -e prod", "");
+    put(&vault, "shop/loose/key", "v").await;
+    put(&vault, "shop/earlier", "v").await;
+    cli(&vault, "secret delete shop/earlier --yes", "");
     cli(&vault, "project delete shop --yes", "");
-    let refused = send(&vault, ADMIN, "POST secrets/shop/prod/undelete", json!({}), 409).await;
-    assert!(refused.to_string().contains("first run `hyperion-vault project create shop`"), "{refused}");
+    for (line, body) in [
+        ("POST secrets/shop/prod/undelete", json!({})),
+        ("POST secrets/shop/loose/key/undelete", json!({})),
+        ("POST secrets/shop/earlier/undelete", json!({})),
+        ("POST secret/undelete/shop/prod", json!({"versions": [1]})),
+    ] {
+        let refused = send(&vault, ADMIN, line, body, 400).await;
+        assert!(refused.to_string().contains("first make its folder a project"), "{refused}");
+    }
+    cli(&vault, "secret undelete shop/earlier --allow-tokenless-reads", "");
+    send(&vault, "", "GET secrets/shop/earlier", Value::Null, 200).await;
     cli(&vault, "project create shop", "");
     cli(&vault, "secret undelete shop/prod", "");
     expect_reads(&vault, "", "shop/prod", 401).await;
@@ -166,7 +180,11 @@ async fn plans_name_the_addresses_that_read_without_a_token() {
         assert!(plan.contains("127.0.0.7 read pay/card without a token"), "{plan}");
         assert!(!plan.contains("127.0.0.8") && !plan.contains("127.0.0.9"), "{plan}");
     }
-    cli(&vault, "secret cp shop/prod demo --dry-run", "can then read demo without a token");
+    cli(
+        &vault,
+        "secret cp shop/prod demo --dry-run --allow-tokenless-reads",
+        "can then read demo without a token",
+    );
     expect_reads(&vault, "", "pay/card", 200).await;
     expect_code(&run_piped(&vault, &["policy", "create", "no-pay"], NO_PAY), 0, "127.0.0.7 read pay/card");
     expect_reads(&vault, "", "pay/card", 401).await;

@@ -6,13 +6,14 @@
 mod follow;
 
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::replica::protection_check::PROTECTION_MARKS_SINCE;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Denied, Principal, ProjectPermit};
 use hyperion_vault_core::project::{Layer, LoginPrefix, PROJECT_LOGINS_MAX, Project, SharedLogin};
 use hyperion_vault_core::secret::{Secret, SecretFormat};
 use hyperion_vault_core::shell::ShellCommand;
-use hyperion_vault_core::state::table::{restore, secrets};
+use hyperion_vault_core::state::table::{meta, restore, secrets};
 
 use crate::Projects;
 use crate::plan::Planner;
@@ -154,7 +155,16 @@ impl Planner<'_, '_> {
 
     pub(super) fn share_login(&mut self, receiver: &mut Project, secret: &Secret) -> Result<(), AppError> {
         self.add_to_digest(secret.id);
-        if receiver.login_at(&secret.name).is_some_and(|login| login.is(secret)) {
+        // Other mounts always need a token, and older nodes would drop the mark.
+        let protects =
+            secret.name.mount().is_none() && meta::feature_level(&**self.view)? >= PROTECTION_MARKS_SINCE;
+        if let Some(shared) =
+            receiver.logins.iter_mut().flatten().find(|it| it.path == secret.name && it.is(secret))
+        {
+            if protects && !shared.is_protected() {
+                *shared = shared.clone().protected();
+                self.add_step("require", format_args!("a token to read the login {}", secret.name));
+            }
             return Ok(());
         }
         // A running restore has already checked which paths are shared.
@@ -171,7 +181,8 @@ impl Planner<'_, '_> {
                 receiver.folder
             )));
         }
-        logins.push(SharedLogin::of(secret));
+        let login = SharedLogin::of(secret);
+        logins.push(if protects { login.protected() } else { login });
         receiver.set_logins(logins);
         self.add_step("share", format_args!("the login {} with {}", secret.name, receiver.folder));
         self.warn(format!("the owners of {} can let anyone read {}", receiver.folder, secret.name));

@@ -15,6 +15,7 @@ use hyperion_vault_pipeline::Call;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::locate::Location;
+use super::relocate::insist_if_asked;
 use crate::display::pluralize;
 use crate::failure::{HandlerError, HandlerResult, Problem, sentence};
 use crate::frontend::WebUi;
@@ -73,6 +74,13 @@ pub(crate) async fn relocate(ui: &WebUi, call: &mut Call) -> HandlerResult {
         let problem =
             Problem { status: StatusCode::CONFLICT, message: format!("Nothing was moved. {reason}") };
         return show_problem(page, problem, call);
+    }
+    insist_if_asked(&form);
+    let sources = folder.secrets.iter().map(|secret| &secret.name);
+    if let Err(error) = ui.secrets.check_transfers(&Vec::from_iter(sources.zip(&destinations))) {
+        let failure = HandlerError::from(error);
+        let page = FolderChange { offers_tokenless_reads: failure.is_loss_of_protection(), ..page };
+        return show_problem(page, failure.into_problem()?, call);
     }
     for (done, (secret, destination)) in folder.secrets.iter().zip(&destinations).enumerate() {
         call.audit.set_name(secret.name.as_str());
@@ -197,6 +205,7 @@ impl Folder {
             total: self.secrets.len() as u64,
             dependents: self.dependents.clone(),
             layer_warning: self.layer_warning.clone().filter(|_| !is_move),
+            offers_tokenless_reads: false,
         }
     }
 

@@ -3,6 +3,7 @@
 use axum::http::StatusCode;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{MoveCopyPermits, NewSecret, NewSecretValue, SecretMap};
+use hyperion_vault_app::state::replica::request;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::history::VersionState;
 use hyperion_vault_core::mount::Mount;
@@ -15,6 +16,7 @@ use hyperion_vault_pipeline::Call;
 use super::secret_name;
 use crate::display::folder_and_name;
 use crate::failure::{HandlerError, HandlerResult, Problem};
+use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::listing::all_folders;
 use crate::notice::NoticeKind;
@@ -24,6 +26,8 @@ use crate::view::{Field, Relocate, Relocation};
 
 /// Maximum number of folders suggested for autocompletion.
 pub(super) const SUGGESTED_FOLDERS_MAX: usize = 500;
+/// The field with which a user lets a value stop needing a token. A form has it only after a refusal.
+pub(crate) const ALLOW_TOKENLESS_READS: &str = "allow_tokenless_reads";
 
 pub(crate) async fn move_form(ui: &WebUi, call: &mut Call) -> HandlerResult {
     show_form(ui, Relocation::Move, call).await
@@ -46,7 +50,8 @@ async fn show_form(ui: &WebUi, relocation: Relocation, call: &mut Call) -> Handl
     let name = secret_name(call)?;
     user.may_read(&name, call)?;
     ui.secrets.find(&user.principal, Operation::Read, &name)?;
-    show(ui, &user, &name, relocation, (StatusCode::OK, Field::new(name.as_str())), call).await
+    let page = page(ui, &user, &name, relocation, Field::new(name.as_str()), call).await?;
+    render_view(StatusCode::OK, &page, render_mode(&call.headers))
 }
 
 async fn submit(ui: &WebUi, relocation: Relocation, call: &mut Call) -> HandlerResult {
@@ -54,6 +59,7 @@ async fn submit(ui: &WebUi, relocation: Relocation, call: &mut Call) -> HandlerR
     let from = secret_name(call)?;
     let form = user.form(call).await?;
     let input = form.text("to").trim();
+    insist_if_asked(&form);
     let done = async {
         let destination = ui.locate_destination(&user, input)?;
         let is_folder = FullPath::is_full(input) && (destination.name.is_empty() || input.ends_with('/'));
@@ -72,28 +78,37 @@ async fn submit(ui: &WebUi, relocation: Relocation, call: &mut Call) -> HandlerR
             ui.redirect_to_secret(&user, done, &to, call)
         }
         Err(failure) => {
+            let offers_tokenless_reads = failure.is_loss_of_protection();
             let Problem { status, message } = failure.into_problem()?;
-            show(ui, &user, &from, relocation, (status, Field::with_error(input, message)), call).await
+            let page = page(ui, &user, &from, relocation, Field::with_error(input, message), call).await?;
+            render_view(status, &Relocate { offers_tokenless_reads, ..page }, render_mode(&call.headers))
         }
     }
 }
 
-async fn show(
+/// Applies the form's choice of [`ALLOW_TOKENLESS_READS`] to this request's changes.
+pub(crate) fn insist_if_asked(form: &Form) {
+    if form.text(ALLOW_TOKENLESS_READS) == "allow" {
+        request::allow_tokenless_reads();
+    }
+}
+
+async fn page(
     ui: &WebUi,
     user: &User,
     name: &SecretName,
     relocation: Relocation,
-    (status, to): (StatusCode, Field),
+    to: Field,
     call: &mut Call,
-) -> HandlerResult {
-    let relocate = Relocate {
+) -> Result<Relocate, HandlerError> {
+    Ok(Relocate {
         frame: user.frame(call),
         name: name.to_string(),
         relocation,
         to,
         folders: all_folders(&ui.list_visible(user, "").await?, SUGGESTED_FOLDERS_MAX),
-    };
-    render_view(status, &relocate, render_mode(&call.headers))
+        offers_tokenless_reads: false,
+    })
 }
 
 /// Requires read access to the source, since the user may be able to read the destination.
@@ -166,6 +181,7 @@ impl WebUi {
     ) -> Result<(), HandlerError> {
         let MoveCopyPermits { read, create, .. } =
             authorize((user, from), (at_destination, to), Relocation::Copy, call)?;
+        self.secrets.check_transfers(&[(from, to)])?;
         let opened = self.secrets.read_batch(vec![read]).await?.into_iter().flatten().next();
         let opened = opened.ok_or_else(|| AppError::Conflict(format!("{from} has no current value")))?;
         let value = as_new_value(opened.payload)?;

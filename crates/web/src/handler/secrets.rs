@@ -151,7 +151,7 @@ async fn undelete(ui: &WebUi, user: &User, id: &str, call: &mut Call) -> Handler
     let name = secret.ok_or(AppError::NotFound("no such deleted secret"))?.name.visible();
     call.audit.set_name(name.as_str());
     let permit = user.principal.authorize(Operation::Restore, &name)?;
-    ui.secrets.undelete(permit, Some(id), call.is_unprotected(&name)?, &mut call.audit).await?;
+    ui.secrets.undelete(permit, Some(id), &mut call.audit).await?;
     ui.redirect_with_notice(
         call,
         &Notice::new(NoticeKind::Undeleted, name.as_str()),

@@ -32,6 +32,8 @@ pub struct FolderChange {
     pub dependents: Vec<String>,
     /// Set if the change would take a layer or a referenced secret from an environment.
     pub layer_warning: Option<String>,
+    /// Whether the move was refused because a value would stop needing a token, so that the user can now insist.
+    pub offers_tokenless_reads: bool,
 }
 
 impl FolderChange {

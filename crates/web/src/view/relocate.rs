@@ -21,6 +21,8 @@ pub struct Relocate {
     pub to: Field,
     /// Autocomplete suggestions.
     pub folders: Vec<String>,
+    /// Whether the form was refused because the value would stop needing a token, so that the user can now insist.
+    pub offers_tokenless_reads: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

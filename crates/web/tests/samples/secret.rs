@@ -54,6 +54,7 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
             text("A secret with this name already exists."),
         ),
         folders: strings(text, &["orders-api/dev", "orders-api/staging"]),
+        offers_tokenless_reads: true,
     };
     vec![
         sample("03-secret", signing_key(text)),

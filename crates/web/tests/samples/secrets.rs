@@ -135,6 +135,7 @@ fn folder_change(text: Text, to: Option<Field>) -> FolderChange {
         total: 54,
         dependents: strings(text, &["reporting/db"]),
         layer_warning: Some(text("Programs that inherit orders-api/prod/ will fail to start.")),
+        offers_tokenless_reads: true,
     }
 }
 

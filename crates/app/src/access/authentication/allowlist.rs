@@ -59,11 +59,6 @@ impl Authenticator {
         self.readers.permits(client) && (principal.may(Operation::Read, name) || is_open())
     }
 
-    /// Returns whether a secret of this name needs no token, although it would need one in a project.
-    pub fn is_unprotected(&self, name: &SecretName) -> Result<bool, AppError> {
-        Ok(self.read_auth() == ReadAuth::Protected && self.tokenless.is_open(&self.replica.view(), name)?)
-    }
-
     /// See [`TokenlessReads::protection`](crate::access::tokenless_reads::TokenlessReads::protection).
     pub fn protection(&self) -> Result<Option<Arc<Protection>>, AppError> {
         self.tokenless.protection(&self.replica.view())

@@ -1,4 +1,4 @@
-//! Refuses a move or a rename that would take secrets out from under a policy's restriction.
+//! Refuses a move, a rename or the copy of an environment that would take secrets out from under a policy's restriction.
 
 use std::borrow::Borrow;
 
@@ -24,6 +24,8 @@ const NAMED_MAX: usize = 8;
 pub enum Renamed {
     /// Only a denial stops its move. It leaves its roles behind, so other changes of access are the purpose.
     Secret,
+    /// A secret's value, which stays under its old name too. Only a denial of reading it stops the copy.
+    Copy,
     /// The secret of that name, and everything below it.
     Environment,
     /// Everything below that name.
@@ -40,11 +42,17 @@ impl Default for DenyingPolicies {
 }
 
 impl DenyingPolicies {
-    /// Like [`check_restrictions`] for [`Renamed::Secret`].
-    pub(super) fn check_move(&self, view: &View, from: &SecretName, to: &SecretName) -> Result<(), AppError> {
+    /// Like [`check_restrictions`] for [`Renamed::Secret`] and [`Renamed::Copy`].
+    pub(super) fn check(
+        &self,
+        view: &View,
+        renamed: Renamed,
+        from: &SecretName,
+        to: &SecretName,
+    ) -> Result<(), AppError> {
         let policies =
             self.0.get_or_derive((), view, |view| compile(view, Policy::has_denials)?.collect())?;
-        check(view, Renamed::Secret, from, to, policies.iter().map(Ok))
+        check(view, renamed, from, to, policies.iter().map(Ok))
     }
 }
 
@@ -88,10 +96,12 @@ fn check(
     let from_mount = mount_of(view, from, built_in)?;
     let to_mount = mount_of(view, to, built_in)?;
     let suffixes: &[&str] = match renamed {
-        Renamed::Secret => &[""],
+        Renamed::Secret | Renamed::Copy => &[""],
         Renamed::Environment => &["", "/"],
         Renamed::Project => &["/"],
     };
+    let version = from_mount.version();
+    let values = format!("{}/{}", from_mount.path(), if version == KvVersion::V2 { "data/" } else { "" });
     let mut causes = Vec::new();
     for policy in policies {
         let policy = policy?;
@@ -100,7 +110,12 @@ fn check(
             let [from, to] = [from, to].map(|name| [name.as_str(), suffix].concat());
             acl.lifted_by_move((&from_mount, &from), (&to_mount, &to))
         });
-        if let Some(rule) = lifted.find(|rule| rule.is_denial || renamed != Renamed::Secret) {
+        let found = lifted.find(|rule| match renamed {
+            Renamed::Secret => rule.is_denial,
+            Renamed::Copy => rule.is_denial && rule.old_path.starts_with(&values),
+            Renamed::Environment | Renamed::Project => true,
+        });
+        if let Some(rule) = found {
             let verb = if rule.is_denial { "denies" } else { "restricts" };
             causes.push(format!("the policy {name} {verb} {} but not {}", rule.old_path, rule.new_path));
         }
@@ -111,8 +126,9 @@ fn check(
     if causes.is_empty() {
         return Ok(());
     }
+    let done = if renamed == Renamed::Copy { "copied" } else { "renamed" };
     Err(AppError::Conflict(format!(
-        "{from} was not renamed, because {}; an admin must first repeat the rule for the new path in the same policy, \
+        "{from} was not {done}, because {}; an admin must first repeat the rule for the new path in the same policy, \
          or remove it",
         causes.join(", and ")
     )))

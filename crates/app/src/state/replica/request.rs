@@ -40,6 +40,7 @@ struct Request {
     notices: Vec<String>,
     has_temporary_read: bool,
     insists: bool,
+    allows_tokenless_reads: bool,
     uses_stored_form: bool,
     /// The caller of a change, if reads are allowed from their address.
     reader: Option<Box<Principal>>,
@@ -75,6 +76,7 @@ pub fn scope<F: Future>(work: F) -> impl Future<Output = F::Output> {
         notices: Vec::new(),
         has_temporary_read: false,
         insists: false,
+        allows_tokenless_reads: false,
         uses_stored_form: false,
         reader: None,
     };
@@ -160,6 +162,15 @@ pub fn insist() {
 #[must_use]
 pub fn insists() -> bool {
     with(|request| request.insists).unwrap_or(false)
+}
+
+/// Lets the request's changes leave a value that needed a token readable without one.
+pub fn allow_tokenless_reads() {
+    with(|request| request.allows_tokenless_reads = true);
+}
+
+pub(super) fn allows_tokenless_reads() -> bool {
+    with(|request| request.allows_tokenless_reads).unwrap_or(false)
 }
 
 /// Declares that the maps which the request writes are in their stored form, and hold nothing that they inherit.

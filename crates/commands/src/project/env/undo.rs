@@ -19,6 +19,7 @@ use super::reach::confirm_and_submit;
 use super::{check_change_id, check_key, history};
 use crate::confirm::confirm;
 use crate::failure::is_denied;
+use crate::insist::AllowTokenlessReads;
 use crate::output::{self, printable, report_error};
 use crate::project::{Project, parse_selection};
 
@@ -36,6 +37,8 @@ use crate::project::{Project, parse_selection};
 pub(super) struct UndoArgs {
     /// ID from `env history` [default: the last change that is not undone yet]
     change: Option<String>,
+    #[command(flatten)]
+    tokenless: AllowTokenlessReads,
     #[command(flatten)]
     options: WriteOptions,
 }
@@ -59,7 +62,8 @@ pub(super) struct RollbackArgs {
 }
 
 pub(super) async fn undo(client: &Client, project: &Project, args: &UndoArgs) -> anyhow::Result<()> {
-    let UndoArgs { change, options } = args;
+    let UndoArgs { change, tokenless, options } = args;
+    let client = &tokenless.apply(client);
     change.iter().try_for_each(|id| check_change_id(id))?;
     // An ID needs no environment.
     let folder = project.name.clone().filter(|_| change.is_some() && project.environment.is_none());

@@ -21,7 +21,7 @@ impl Vault {
     pub(super) fn hide(&mut self, name: &str) -> Result<SecretName, Refusal> {
         let name = secret_name(name);
         let author = Some(Author::parse("ada").unwrap());
-        let hide = HideSecret { name, id: None, expected: None, keep_for: DAY, author };
+        let hide = HideSecret { name, id: None, expected: None, keep_for: DAY, author, is_protected: None };
         let hidden = self.secret(Command::HideSecret(hide))?;
         Ok(hidden.name.hidden(hidden.id.as_bytes()))
     }
@@ -166,7 +166,14 @@ fn delete_checks_id_and_version() {
     let secret = vault.create("a", 1).unwrap();
     let hide = |id, expected| {
         let name = secret_name("a");
-        Command::HideSecret(HideSecret { name, id, expected, keep_for: DAY, author: None })
+        Command::HideSecret(HideSecret {
+            name,
+            id,
+            expected,
+            keep_for: DAY,
+            author: None,
+            is_protected: None,
+        })
     };
     let other = Some(SecretId::from_bytes([9; 16]));
     assert_eq!(vault.secret(hide(other, None)), Err(Refusal::SecretNotFound));

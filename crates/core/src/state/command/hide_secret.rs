@@ -27,6 +27,9 @@ pub struct HideSecret {
     pub keep_for: Seconds,
     #[n(4)]
     pub author: Option<Author>,
+    /// See [`Hidden::was_protected`].
+    #[n(5)]
+    pub is_protected: Option<bool>,
 }
 
 impl HideSecret {
@@ -50,8 +53,13 @@ impl HideSecret {
         }
         // Saving creates the history row if the secret doesn't have one yet.
         let before = chain.save()?;
-        let hidden =
-            Hidden { since: now, by: self.author.clone(), until: now.plus(self.keep_for), is_copy: false };
+        let hidden = Hidden {
+            since: now,
+            by: self.author.clone(),
+            until: now.plus(self.keep_for),
+            is_copy: false,
+            was_protected: self.is_protected,
+        };
         secret_rows::rename(rows, &before, &Secret { name, hidden: Some(hidden), ..before.clone() })?;
         Ok(Effect::Secret(Box::new(before)).outcome())
     }

@@ -78,7 +78,14 @@ fn update() -> UpdateSecret {
 fn hide() -> HideSecret {
     let expected = Some(VersionNumber::FIRST);
     let keep_for = Seconds::new(86_400);
-    HideSecret { name: secret_name("db/pw"), id: Some(ID), expected, keep_for, author: author() }
+    HideSecret {
+        name: secret_name("db/pw"),
+        id: Some(ID),
+        expected,
+        keep_for,
+        author: author(),
+        is_protected: None,
+    }
 }
 
 fn history(name: SecretName) -> History {
@@ -117,7 +124,7 @@ fn records() -> Vec<ContentRecord> {
         generator: None,
         rotation: None,
         unreadable_from: Some(AT),
-        hidden: Some(Hidden { since: AT, by: author(), until: AT, is_copy: false }),
+        hidden: Some(Hidden { since: AT, by: author(), until: AT, is_copy: false, was_protected: None }),
     };
     vec![ContentRecord::Secret(Box::new(hidden)), ContentRecord::History(Box::new(history(name)))]
 }

@@ -152,7 +152,13 @@ impl StageCopy {
 
     /// Builds the hidden secret that owns the staged versions. It has no current version, so it can't be read.
     fn copy(&self, source: &Secret, name: SecretName, now: Timestamp) -> Secret {
-        let hidden = Hidden { since: now, by: None, until: now.plus(self.keep_for), is_copy: true };
+        let hidden = Hidden {
+            since: now,
+            by: None,
+            until: now.plus(self.keep_for),
+            is_copy: true,
+            was_protected: None,
+        };
         Secret {
             id: self.id,
             name,

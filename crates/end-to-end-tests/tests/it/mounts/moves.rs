@@ -8,7 +8,7 @@ const SOURCE: (&str, &str) = ("team/kv/*", "read update delete");
 
 #[tokio::test]
 async fn moves_between_mounts_with_permission_in_both() {
-    let (vault, admin) = start(&[]).await;
+    let (vault, admin) = start(&[("VAULT_READ_AUTH", "token")]).await;
     admin.json(r#"POST /v1/team/kv/data/app/db {"data":{"key":"second"}}"#).await;
     admin.json(r#"POST /v1/sys/mounts/transit {"type":"transit"}"#).await;
     let native = |to: &str| format!("POST /v1/secrets/app/db/move?mount=team/kv {}", json!({"to": to}));

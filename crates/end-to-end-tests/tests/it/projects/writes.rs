@@ -55,7 +55,7 @@ async fn each_way_to_stop_production_is_refused_unless_the_caller_insists() {
         ("DELETE secrets/shop/base?recoverable=true", Value::Null, "it needs shop/base as a layer"),
         ("DELETE secret/data/shop/base", Value::Null, "X-Allow-Broken"),
         ("POST secret/destroy/shop/prod", json!({"versions": [1]}), "it would have no variables"),
-        ("POST secrets/shop/base/move", json!({"to": "other/base"}), "it needs shop/base as a layer"),
+        ("POST secrets/shop/base/move", json!({"to": "shop/other"}), "it needs shop/base as a layer"),
         ("POST secret/data/shop/base", json!({"data": {"OTHER": "1"}}), "no source defines HOST"),
         ("PATCH secret/data/shop/prod", json!({"data": {"PASSWORD": null}}), "no source defines PASSWORD"),
         ("PATCH secrets/shop/base", json!({"PYTHONPATH": "/tmp"}), "PYTHONPATH can run code"),
@@ -135,7 +135,7 @@ async fn the_secrets_of_a_folder_are_checked_as_its_variables() {
     for (line, succeeds) in [
         ("secret delete shop/prod/ --yes", false),
         ("secret cp shop/prod/port shop/prod", false),
-        ("secret mv shop/prod/db/ attic/db/", true),
+        ("secret mv shop/prod/db/ attic/db/ --allow-tokenless-reads", true),
         ("secret cp attic/db/ shop/prod/db/", true),
         ("secret delete shop/prod/db/ --forever --yes", true),
     ] {
@@ -234,7 +234,7 @@ fn random_write(rng: &mut Rng) -> (String, Value) {
             json!({"versions": [version]}),
         ),
         6 => (format!("DELETE secrets/{map}?recoverable={}", rng.bool()), Value::Null),
-        7 => (format!("POST secrets/{map}/move"), json!({"to": format!("moved/{}", rng.u32(..))})),
+        7 => (format!("POST secrets/{map}/move"), json!({"to": format!("{project}/moved/{}", rng.u32(..))})),
         8 => edit(json!({"map": map, "op": "set", "name": name, "value": value})),
         9 => edit(json!({"map": map, "op": "remove", "name": name})),
         10 => edit(json!({"map": map, "op": "rename", "name": name, "to": other})),

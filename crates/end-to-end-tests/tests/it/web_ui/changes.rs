@@ -227,9 +227,9 @@ async fn removal_of_a_referenced_secret_or_a_login_layer_is_refused() {
             .press("", &[("to", "away")])
             .await
             .expect(409, warning);
-        tab.open(&format!("/ui/move/{folder}/{name}")).await.press("", &[("to", "away")]).await;
+        tab.open(&format!("/ui/move/{folder}/{name}")).await.press("", &[("to", "wiki/away")]).await;
         tab.expect(400, if name == "web" { "shared with the project wiki" } else { "would break wiki/dev" })
-            .expect(400, "value=\"away\"");
+            .expect(400, "value=\"wiki/away\"");
         tab.open(&format!("/ui/secrets/{folder}/{name}"))
             .await
             .press("do=delete", &[])

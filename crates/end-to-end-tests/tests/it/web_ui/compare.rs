@@ -98,7 +98,7 @@ async fn project_view_fills_missing_keys() {
 
 #[tokio::test]
 async fn forms_take_full_paths() {
-    let vault = Vault::start(&[]);
+    let vault = Vault::start(&[("VAULT_READ_AUTH", "none")]);
     let mut tab = Tab::admin(&vault).await;
     tab.api.json(r#"POST /v1/sys/mounts/live {"type":"kv-v2"}"#).await;
     tab.open("/ui/new")

@@ -9,6 +9,7 @@ use crate::vault::Vault;
 
 const SHOP: &str = "/ui/project?path=shop";
 const LAYERS: &str = "/ui/project?path=shop&show=layers";
+const OPENED: &str = "could then read db/web without a token";
 
 /// Returns the first address on the page that contains `part`.
 fn link(tab: &Tab, part: &str) -> String {
@@ -56,7 +57,9 @@ async fn a_shared_login_is_added_and_its_removal_needs_insisting() {
     admin.api.json(r#"POST /v1/admin/projects/shop/settings {"expand":true}"#).await;
     store(&vault, "prod", json!({"URL": "${PG_PASSWORD}"})).await;
     let withdraw = link(admin.open(LAYERS).await, "do=withdraw-login");
-    confirm(&mut admin, &withdraw, &[]).await.shows("no longer shared");
+    admin.send(&format!("GET {withdraw}")).await;
+    admin.expect(400, OPENED).press("preview", &[("allow_tokenless_reads", "allow")]).await;
+    admin.press("save", &[]).await.shows("no longer shared");
     assert!(!reads(&vault, web, "db/web").await);
     confirm(&mut admin, &format!("{SHOP}&do=share-login"), &share).await;
 
@@ -64,8 +67,9 @@ async fn a_shared_login_is_added_and_its_removal_needs_insisting() {
     admin.send(&format!("GET {remove}")).await;
     admin.expect(400, "no source defines PG_PASSWORD");
     admin.press("preview", &[]).await.expect(400, "no source defines PG_PASSWORD");
+    admin.press("preview", &[("allow_broken", "allow")]).await.expect(400, OPENED);
     admin
-        .press("preview", &[("allow_broken", "allow")])
+        .press("preview", &[("allow_tokenless_reads", "allow")])
         .await
         .shows("What will change")
         .press("save", &[])

@@ -84,7 +84,9 @@ async fn admin_adopts_copies_renames_and_deletes_a_project() {
     variables(&vault, "store/prod", 404).await;
     tab.press("preview", &[]).await.press("save", &[]).await.shows("/ui/project?path=store");
 
-    confirm(&mut tab, "/ui/project?path=store&do=delete", &[("secrets", "keep")]).await;
+    tab.open("/ui/project?path=store&do=delete").await.press("preview", &[("secrets", "keep")]).await;
+    tab.expect(400, "could then read store/prod, store/qa without a token");
+    tab.press("preview", &[("allow_tokenless_reads", "allow")]).await.press("save", &[]).await;
     confirm(&mut tab, "/ui/project?path=mall&do=delete", &[("secrets", "delete")]).await;
     tab.open("/ui/compare").await.lacks("/ui/project?");
     variables(&vault, "store/prod", 200).await;

@@ -29,7 +29,7 @@ pub(super) async fn restore(
     };
     call.audit.refine_action(AuditAction::SecretUndelete);
     let permit = user.principal.authorize(Operation::Restore, name)?;
-    ui.secrets.undelete(permit, Some(secret.id), call.is_unprotected(name)?, &mut call.audit).await?;
+    ui.secrets.undelete(permit, Some(secret.id), &mut call.audit).await?;
     call.audit.begin_next(AuditAction::SecretUpdate);
     Ok(())
 }

@@ -155,7 +155,7 @@ pub(super) async fn undelete(
 ) -> HandlerResult {
     call.audit.set_action(AuditAction::SecretUndelete, SEE_OTHER);
     let permit = user.principal.authorize(Operation::Restore, name)?;
-    ui.secrets.undelete(permit, Some(parse_id(id)?), call.is_unprotected(name)?, &mut call.audit).await?;
+    ui.secrets.undelete(permit, Some(parse_id(id)?), &mut call.audit).await?;
     ui.redirect_to_secret(user, NoticeKind::Undeleted, name, call)
 }
 

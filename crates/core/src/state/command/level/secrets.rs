@@ -35,7 +35,10 @@ levels! {
     AdoptPassword { number, change => change.level() }
     ConfirmVersion { id, expected, name }
 
-    HideSecret { name, id, expected, keep_for, author }
+    HideSecret {
+        name, id, expected, keep_for, author,
+        is_protected => since(WHOLE_ENVIRONMENTS_SINCE, is_protected.is_some()),
+    }
     UndeleteSecret { hidden }
     PurgeSecrets { due }
     ChangeVersions { name, id, delete, undelete, destroy, author }

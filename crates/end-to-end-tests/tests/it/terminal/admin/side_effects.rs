@@ -72,6 +72,9 @@ async fn a_new_user_gets_nothing_of_a_deleted_namesake() {
     admin.piped("secret put home/eve/diary", "private", 0, "");
     admin.expect("user create eve --generate", 1, "personal path in policy home");
     admin.expect("user show eve", 3, "does not exist");
+    admin.ok("secret mv home/eve/ arriving/eve/");
+    admin.ok("user create eve --generate");
+    admin.ok("secret mv arriving/eve/ home/eve/");
 }
 
 #[test]
@@ -115,6 +118,23 @@ fn a_rename_lifts_no_deny() {
     ada.ok("env rename prod live --in shop --yes");
     bob.expect("env get KEY --in shop -e live", 4, "");
     ada.ok("env rename live prod --in shop --yes");
+}
+
+/// Regression test: a role for `shop/*` read production's values in the copy.
+#[test]
+fn a_copy_of_an_environment_escapes_no_deny() {
+    let vault = start();
+    let admin = Cli::admin(&vault);
+    create_shop(&admin);
+    admin.create_policy("freeze", &[("secret/data/shop/prod", "deny"), ("secret/data/shop/pr-*", "deny")]);
+    admin.create_policy("lasting", &[("secret/destroy/shop/prod", "deny")]);
+
+    let cause = "shop/prod was not copied, because the policy freeze denies secret/data/shop/prod but not";
+    admin.expect("env create demo --in shop --from prod --yes", 1, cause);
+    admin.expect("project create outlet --from shop --yes", 1, cause);
+    admin.ok("env create blank --in shop --from prod --names-only --yes");
+    admin.ok("env create pr-42 --in shop --from prod --yes");
+    assert_eq!(admin.ok("env get KEY --in shop -e pr-42"), "for-prod");
 }
 
 #[test]
@@ -176,6 +196,19 @@ fn a_copy_has_history_only_when_asked() {
         assert_eq!(admin.ok(&format!("secret get {name} --version 1")), first);
     }
     copier.expect("secret cp shop/key demo/a", 1, "already exists");
+}
+
+/// Regression test: the copy kept rotating, which lost the copied value.
+#[test]
+fn a_copy_without_history_is_not_rotated() {
+    let vault = start();
+    let admin = Cli::admin(&vault);
+    admin.ok("secret put shop/key --rotate-every 1d");
+    admin.ok("secret cp shop/key demo/rotating");
+    admin.ok("secret cp --no-history shop/key demo/fixed");
+    assert_eq!(admin.ok("secret get demo/fixed"), admin.ok("secret get shop/key"));
+    let listed = admin.json("secret list demo/");
+    assert_eq!([&listed[0]["kind"], &listed[1]["kind"]], ["manual", "automatic"]);
 }
 
 /// Regression test: the read rule of a layer or a grant overrode the policy's broader rule.

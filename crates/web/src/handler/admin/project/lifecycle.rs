@@ -20,6 +20,7 @@ use crate::failure::{HandlerResult, sentence};
 use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::handler::admin::{links, notices};
+use crate::handler::relocate::{ALLOW_TOKENLESS_READS, insist_if_asked};
 use crate::handler::start::PROJECTS;
 use crate::notice::{Notice, NoticeKind};
 use crate::session::User;
@@ -48,7 +49,7 @@ enum Task {
 }
 
 const ALLOW_BROKEN: &str = "allow_broken";
-const BROKEN: [(&str, &str); 2] = [("refuse", "Change nothing"), ("allow", "Make the change anyway")];
+const INSISTING: [(&str, &str); 2] = [("refuse", "Change nothing"), ("allow", "Make the change anyway")];
 
 /// What a form asks for, with the permit for the project that it changes.
 type Planned = Result<(ProjectPermit, Change), AppError>;
@@ -199,7 +200,11 @@ pub(super) async fn change(request: &Request<'_>, call: &mut Call) -> HandlerRes
         Task::AddOwner => members::grantee_inputs(),
         Task::Adopt | Task::Delete | Task::Undelete | Task::RemoveOwner | Task::Invitations(_) => Vec::new(),
     };
-    inputs.extend(request.form.and_then(|form| form.button(ALLOW_BROKEN)).map(|_| allow_broken_input()));
+    if let Some(form) = request.form {
+        insist_if_asked(form);
+        let offered = [allow_broken_input(), allow_tokenless_reads_input()];
+        inputs.extend(offered.into_iter().filter(|input| form.button(input.key).is_some()));
+    }
     let mut page = request.form_page(tab, title, call);
     if !inputs.is_empty() {
         page.add_form("", inputs, ("preview", "Preview"));
@@ -213,7 +218,12 @@ pub(super) async fn change(request: &Request<'_>, call: &mut Call) -> HandlerRes
 
 /// Offered only after a refusal.
 fn allow_broken_input() -> Input {
-    Input::select(ALLOW_BROKEN, "If an environment then cannot start", &BROKEN, "refuse")
+    Input::select(ALLOW_BROKEN, "If an environment then cannot start", &INSISTING, "refuse")
+}
+
+/// Offered only after a refusal.
+fn allow_tokenless_reads_input() -> Input {
+    Input::select(ALLOW_TOKENLESS_READS, "If a value then needs no token", &INSISTING, "refuse")
 }
 
 fn plan(request: &Request<'_>, task: Task, form: &Form) -> Planned {
@@ -318,21 +328,25 @@ impl Flow<'_> {
             }
             Ok(report) => self.preview(report, call),
             Err(error) => {
-                if matches!(error, AppError::Rejected(ErrorCode::ForceRequired, _)) {
-                    self.offer_allow_broken();
+                match error {
+                    AppError::Rejected(ErrorCode::ForceRequired, _) => self.offer(allow_broken_input()),
+                    AppError::Rejected(ErrorCode::ProtectionLost, _) => {
+                        self.offer(allow_tokenless_reads_input())
+                    }
+                    _ => {}
                 }
                 self.page.refuse(error, self.form, call)
             }
         }
     }
 
-    fn offer_allow_broken(&mut self) {
-        if self.page.inputs().any(|input| input.key == ALLOW_BROKEN) {
+    fn offer(&mut self, offered: Input) {
+        if self.page.inputs().any(|input| input.key == offered.key) {
             return;
         }
         match self.page.blocks.last_mut() {
-            Some(Block::Form(form)) => form.inputs.push(allow_broken_input()),
-            _ => self.page.add_form("", vec![allow_broken_input()], ("preview", "Preview")),
+            Some(Block::Form(form)) => form.inputs.push(offered),
+            _ => self.page.add_form("", vec![offered], ("preview", "Preview")),
         }
     }
 
