@@ -38,6 +38,9 @@ pub struct AuditConfig {
     pub discards_unarchived: bool,
     /// How long records must be kept, on the disk or in an archive. It does not lift `segments_max`.
     pub retention_days: Option<u64>,
+    /// Whether the operator has not chosen a retention time, not even 0. The node then reports when it deletes recent
+    /// records that have no copy.
+    pub is_retention_unset: bool,
     /// Whether this process writes to audit devices.
     pub runs_devices: bool,
     /// The only directory in which devices may have files.
@@ -60,6 +63,7 @@ impl AuditConfig {
             is_archived: false,
             discards_unarchived: false,
             retention_days: None,
+            is_retention_unset: false,
             runs_devices: true,
             device_directory: None,
             private_directories: Vec::new(),

@@ -7,8 +7,8 @@ use hyperion_vault_commands::input::env_text;
 use hyperion_vault_server::adapters::bucket::{Location, Provider};
 use hyperion_vault_server::config::ANY_NETWORK;
 use hyperion_vault_server::config::settings_table::{
-    ALLOWED_IPS, API_LISTEN, API_PORT, BACKUP_DIR, CLUSTER_SECRET, DATA_DIR, FORM_CLUSTER, NODE_ID, PEERS,
-    RAFT_TLS_CERT, READ_AUTH, SERVE_CLIENT, TABLE, TLS_NAMES,
+    ALLOWED_IPS, API_LISTEN, API_PORT, AUDIT_ARCHIVE, BACKUP_DIR, CLUSTER_SECRET, DATA_DIR, FORM_CLUSTER,
+    NODE_ID, PEERS, RAFT_TLS_CERT, READ_AUTH, SERVE_CLIENT, TABLE, TLS_NAMES,
 };
 use hyperion_vault_server::preflight;
 
@@ -31,6 +31,7 @@ const BACKUPS: &str =
 gs://BUCKET/PREFIX or https://ACCOUNT.blob.core.windows.net/CONTAINER/PREFIX.
 With `local`, they stay in the data directory and are lost with this machine.";
 const ADMIN: &str = "What is the username of the first admin?";
+const ARCHIVE_NOTE: &str = "Archive the audit log beside the backups. Those files are not encrypted.";
 const AWS_SECRETS: [&str; 2] = ["AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"];
 
 /// Adds the main answers to `args`. A line in the settings file also counts as an answer.
@@ -71,6 +72,11 @@ pub(super) async fn collect(args: &mut InitArgs, layout: &Layout) -> anyhow::Res
     if args.is_new_vault() {
         draft.set(READ_AUTH.name, "token");
         draft.set_default(SERVE_CLIENT.name, "true");
+        // Join files and the kit pass this on, so that all nodes agree.
+        draft.set_default(AUDIT_ARCHIVE.name, "true");
+        if draft.flag(AUDIT_ARCHIVE.name) == Some(true) {
+            draft.notes.push(ARCHIVE_NOTE.to_owned());
+        }
         if args.admin.is_none() {
             args.admin = Some(repeat("--admin", ADMIN, parse_admin)?);
         }

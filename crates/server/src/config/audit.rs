@@ -51,6 +51,7 @@ pub(super) fn read_audit(env: &mut Environment, storage: &Storage, backup: &Back
         is_archived: wants_archive && !backup.is_read_only,
         discards_unarchived: env.flag(&AUDIT_DISCARD_UNARCHIVED),
         retention_days: Some(env.number(&AUDIT_RETENTION_DAYS)).filter(|days| *days > 0),
+        is_retention_unset: !env.is_set(&AUDIT_RETENTION_DAYS),
         is_forwarded: env.flag(&AUDIT_STDOUT),
         segments_max: u32::try_from(env.number(&AUDIT_SEGMENTS_MAX)).unwrap_or(u32::MAX),
     }

@@ -67,6 +67,7 @@ fn applies_defaults() {
     assert_eq!((lockout.failures_max, lockout.window.get(), lockout.lockout.get()), (5, 300, 900));
     let audit = AuditConfig {
         is_anchored: true,
+        is_retention_unset: true,
         private_directories: vec![".".into()],
         ..AuditConfig::at("./audit/audit.jsonl")
     };

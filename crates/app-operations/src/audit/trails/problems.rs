@@ -1,5 +1,6 @@
 //! Reports when this node cannot keep its audit records for as long as required: archiving fails, the disk is too small
-//! for the retention time, or records are missing.
+//! for the retention time, or records are missing. Without an archive or a retention time, it reports the deletion of
+//! recent records.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,13 +9,20 @@ use futures::future::BoxFuture;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::problem::{Code, Findings, Problem, Scope, Source, Subject};
-use hyperion_vault_audit::{ArchiveState, AuditLog, DiskUse, Reach};
+use hyperion_vault_audit::{ArchiveState, AuditConfig, AuditLog, DiskUse, Reach};
 use hyperion_vault_core::duration::roughly;
 use hyperion_vault_core::time::Timestamp;
 
 use super::with_discard_advice;
 
 const DAY_SECS: u64 = 86_400;
+/// The age below which a deletion is reported if the operator has chosen no retention time.
+const RECENT_DAYS: u64 = 90;
+/// How long before such a deletion the problem begins.
+const NOTICE_DAYS: u64 = 14;
+const TURN_ARCHIVE_ON: &str =
+    "Set VAULT_AUDIT_ARCHIVE=true, with a backup destination that the node can write.";
+const KEPT_ELSEWHERE: &str = "If you keep the log elsewhere, set VAULT_AUDIT_RETENTION_DAYS=0.";
 /// The most that a node keeps free on its data disk, which usually holds the log too.
 const RESERVE_BYTES_MAX: u64 = 96 << 20;
 
@@ -44,24 +52,27 @@ impl Source for AuditRetention {
 impl AuditRetention {
     async fn find_problems(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
         let config = self.audit_log.config();
-        if config.retention_days.is_none() && !config.is_archived {
+        let is_unconfigured = config.is_retention_unset && !config.is_archived;
+        if config.retention_days.is_none() && !config.is_archived && !is_unconfigured {
             return Ok(());
         }
         let reach = self.audit_log.reach().await;
         let reach = reach.map_err(|error| AppError::unavailable("failed to read the audit log", error))?;
+        let (short, missing) = if is_unconfigured {
+            (coming_deletion(&reach, config, now), recent_deletion(&reach, now))
+        } else {
+            (
+                shortfall(&reach, config.segment_bytes_max).filter(|_| !config.is_archived),
+                loss(&reach, now).filter(|_| !(config.is_archived && reach.archives.is_empty())),
+            )
+        };
         let found = [
             (
                 Code::AuditArchiveFailing,
                 failures(&reach, self.audit_log.disk_use(), config.discards_unarchived),
             ),
-            (
-                Code::AuditRetentionShort,
-                shortfall(&reach, config.segment_bytes_max).filter(|_| !config.is_archived),
-            ),
-            (
-                Code::AuditRecordsMissing,
-                loss(&reach, now).filter(|_| !(config.is_archived && reach.archives.is_empty())),
-            ),
+            (Code::AuditRetentionShort, short),
+            (Code::AuditRecordsMissing, missing),
         ];
         let problems = found.into_iter().filter_map(|(code, finding)| {
             let Finding { cause, fix } = finding?;
@@ -148,6 +159,42 @@ fn shortfall(reach: &Reach, segment_bytes: u64) -> Option<Finding> {
     })
 }
 
+/// Finds that the limit on segments will soon delete recent records.
+fn coming_deletion(reach: &Reach, config: &AuditConfig, now: Timestamp) -> Option<Finding> {
+    if config.segments_max == 0 {
+        return None;
+    }
+    // A log younger than a day counts as a day's records, so that one import predicts no flood.
+    let bytes_per_day = reach.bytes_per_day?.min(reach.bytes);
+    let limit_bytes = config.segment_bytes_max.saturating_mul(config.segments_max.into());
+    let days_left = limit_bytes.saturating_sub(reach.bytes).checked_div(bytes_per_day)?;
+    let age_days = now.since(reach.since?).get() / DAY_SECS;
+    if days_left > NOTICE_DAYS || age_days + days_left >= RECENT_DAYS {
+        return None;
+    }
+    let when = if days_left < 2 { "from now on".to_owned() } else { format!("in about {days_left} days") };
+    let needed = bytes_per_day.saturating_mul(RECENT_DAYS + 1).div_ceil(config.segment_bytes_max.max(1));
+    Some(Finding {
+        cause: format!(
+            "At the present rate, the node deletes audit records younger than {RECENT_DAYS} days {when}, and it has no archive"
+        ),
+        fix: format!(
+            "{TURN_ARCHIVE_ON} Or set VAULT_AUDIT_SEGMENTS_MAX to {needed} or more, if the disk has room. {KEPT_ELSEWHERE}"
+        ),
+    })
+}
+
+fn recent_deletion(reach: &Reach, now: Timestamp) -> Option<Finding> {
+    let since = Reach { retention_days: Some(RECENT_DAYS), ..reach.clone() }.complete_only_since(now)?;
+    Some(Finding {
+        cause: format!(
+            "The node has deleted its audit records from before {}, and it has no archive",
+            rfc3339(since)
+        ),
+        fix: format!("{TURN_ARCHIVE_ON} That keeps the remaining records. {KEPT_ELSEWHERE}"),
+    })
+}
+
 fn loss(reach: &Reach, now: Timestamp) -> Option<Finding> {
     // Don't call records missing while an archive cannot be listed, because it may have them. That archive is reported
     // as failing instead.
@@ -182,6 +229,27 @@ mod tests {
             log_bytes_max: None,
             discardable: None,
         }
+    }
+
+    #[test]
+    fn announces_the_deletion_of_recent_records_two_weeks_ahead() {
+        let config = AuditConfig::at("");
+        let cause = |config: &AuditConfig, age_days: u64, mib: u64, mib_per_day: u64| {
+            let reach = Reach {
+                since: Some(Timestamp::EPOCH),
+                bytes: mib * MIB,
+                bytes_per_day: Some(mib_per_day * MIB),
+                ..Reach::default()
+            };
+            let now = Timestamp::from_unix_ms(age_days * DAY_SECS * 1_000);
+            coming_deletion(&reach, config, now).map(|finding| finding.cause).unwrap_or_default()
+        };
+        assert_eq!(cause(&config, 25, 2_500, 100), "");
+        assert!(cause(&config, 26, 2_600, 100).contains("in about 14 days"));
+        assert!(cause(&config, 41, 4_100, 100).contains("from now on"));
+        assert_eq!(cause(&config, 85, 3_800, 45), "", "the records are old enough by then");
+        assert_eq!(cause(&config, 0, 100, 50_000), "", "an import into a new vault");
+        assert_eq!(cause(&AuditConfig { segments_max: 0, ..config.clone() }, 41, 4_100, 100), "");
     }
 
     #[test]

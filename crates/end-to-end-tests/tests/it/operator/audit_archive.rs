@@ -152,6 +152,22 @@ async fn reports_a_log_that_falls_short() {
     expect_code(&run(&vault, &["audit", "search", "--name", "none"]), 0, "node 1 reaches back only to");
 }
 
+/// Regression test: with default settings, a node deleted the day's records and reported nothing.
+#[tokio::test]
+async fn reports_recent_deletions_until_a_retention_time_is_chosen() {
+    let mut vault = Vault::start(&SMALL_LOG[..3]);
+    wait_for_problems(&vault, &[]).await;
+    close_segments(&vault, 2).await;
+    wait_for_problems(&vault, &["audit_retention_short"]).await;
+    delete_expired_segments(&vault).await;
+    wait_for_problems(&vault, &["audit_retention_short", "audit_records_missing"]).await;
+
+    vault.terminate();
+    vault.set("VAULT_AUDIT_RETENTION_DAYS", "0");
+    vault.resume();
+    wait_for_problems(&vault, &[]).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn archives_through_an_outage_and_verifies_both_destinations() {
     let s3 = S3Store::start(Faults { reads: true, ..Faults::default() }).await;

@@ -169,7 +169,7 @@ impl Cluster {
 
 async fn whole_life(from: Cloud, to: Cloud) {
     let first = Machine::new();
-    let own = "VAULT_BACKUP_INTERVAL_SECS=2\nVAULT_BACKUP_KEEP=0\nVAULT_AUDIT_ARCHIVE=true\nVAULT_SHUTDOWN_DELAY_SECS=0\n";
+    let own = "VAULT_BACKUP_INTERVAL_SECS=2\nVAULT_BACKUP_KEEP=0\nVAULT_SHUTDOWN_DELAY_SECS=0\n";
     first.write("vault.env", &[&from.endpoints(), &to.endpoints(), own].concat());
     let printed = outcome(&mut first.init(&from.options()), 0, "opened it with the recovery kit");
     assert!(!printed.contains("still on this machine") && !printed.contains("the kit alone"), "{printed}");

@@ -37,6 +37,7 @@ pub(super) async fn join(admin: &Machine, source: &Machine, id: u64) -> (Server,
     let file = File::open(new.home.path().join("join")).unwrap();
     assert_eq!(file.metadata().unwrap().permissions().mode() & 0o077, 0);
     let printed = outcome(new.init(&format!("{INHERITED} --node-address= --join=-")).stdin(file), 0, "");
+    assert!(fs::read_to_string(new.file("vault.env")).unwrap().contains("VAULT_AUDIT_ARCHIVE=true"));
     let server = new.start(&printed, "ca.crt").await;
     wait_for_voters(admin, id).await;
     (server, new)
@@ -145,7 +146,8 @@ fn updates_the_kit_and_rebuilds_under_another_name() {
     update("--identity key --save-kit new", 0, "Move the recovery kit");
 
     let empty = Machine::new();
-    let backup = fs::read_dir(first.file("data/backups")).unwrap().next().unwrap().unwrap().path();
+    let mut stored = fs::read_dir(first.file("data/backups")).unwrap().map(|entry| entry.unwrap().path());
+    let backup = stored.find(|path| path.is_file()).unwrap();
     fs::copy(backup, empty.home.path().join("backup")).unwrap();
     let options = format!("{INHERITED} --kit={}/new --backup=backup --dry-run", first.home.path().display());
     empty.expect_unchanged(&options, 1, "made for other recipients");

@@ -28,6 +28,7 @@ fn rebuild_from(kit: &Path) -> String {
 async fn moved_backups_outdate_the_kit_until_it_is_renewed() {
     let first = Machine::new();
     let printed = outcome(&mut first.init("--backup-to=./old"), 0, "");
+    assert_eq!(read_kit(&kit_of(&first)).settings["VAULT_AUDIT_ARCHIVE"], "true");
     let moved = first.home.path().join("moved");
     first.append_settings(&format!(
         "VAULT_BACKUP_DIR={}\nVAULT_ALLOWED_IPS=127.0.0.1\n{CREDENTIALS}",

@@ -31,13 +31,14 @@ pub const AUDIT_RETENTION_DAYS: Setting = Setting {
     values: Values::Number { min: 0, max: 36_525 },
     default: Default::Is("0"),
     doc: "Days for which audit records must be kept. A node reports a problem if it will fall short, and deletes \
-          older segments from its archive. 0 requires nothing and keeps the whole archive.",
+          older segments from its archive. 0 requires nothing and keeps the whole archive. Until you set this, even \
+          to 0, a node without an archive reports a problem before it deletes records younger than 90 days.",
 };
 pub const AUDIT_ARCHIVE: Setting = Setting {
     name: "VAULT_AUDIT_ARCHIVE",
     values: FLAG,
     default: Default::Is("false"),
-    doc: "Whether to copy rotated audit files, compressed, to the backup destinations.",
+    doc: "Whether to copy rotated audit files, compressed, to the backup destinations. `server init` turns it on.",
 };
 pub const AUDIT_DISCARD_UNARCHIVED: Setting = Setting {
     name: "VAULT_AUDIT_DISCARD_UNARCHIVED",
