@@ -202,6 +202,7 @@ pub(crate) async fn rotate(secrets: &Secrets, call: &mut Call) -> HandlerResult 
     response::written(StatusCode::OK, rotated, may_read)
 }
 
+/// A mismatch is not a guess, because the caller could read the value instead.
 pub(crate) async fn verify(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     let reader = call.reader()?;
     let name = request::parse_parameter(call)?;
@@ -213,7 +214,6 @@ pub(crate) async fn verify(secrets: &Secrets, call: &mut Call) -> HandlerResult 
     let value = Plaintext::from(body.value.expose().as_bytes());
     let outcome = secrets.verify(permit, &value).await?;
     call.confirm_reads(&reader, &[name])?;
-    call.record_guess(outcome != VerifyOutcome::Invalid)?;
     Ok(respond::json(StatusCode::OK, &verify_response(outcome, call)))
 }
 

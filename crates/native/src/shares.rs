@@ -63,9 +63,7 @@ pub(crate) async fn revoke(shares: &Shares, call: &mut Call) -> HandlerResult {
 pub(crate) async fn open(shares: &Shares, call: &mut Call) -> HandlerResult {
     call.no_query()?;
     let body: OpenShareRequest = call.json().await?;
-    let found = shares.find(&parse_code(body.code.expose())?).await?;
-    call.record_guess(found.is_some())?;
-    let found = found.ok_or_else(invalid_error)?;
+    let found = shares.find(&parse_code(body.code.expose())?).await?.ok_or_else(invalid_error)?;
     call.identify();
     let value = shares.receive(found, &mut call.audit).await?;
     // Shares are always created from text.

@@ -62,7 +62,7 @@ pub enum Admission {
     Token,
     /// The client's address may be sufficient, in which case lockouts do not apply.
     Address,
-    /// A login with signed or random credentials, which cannot be guessed. Lockouts do not apply.
+    /// A login or share with signed or random credentials, which cannot be guessed. Lockouts do not apply.
     Credentials,
     /// The response reveals whether a guess is correct, so locked-out addresses are always rejected.
     Guess,

@@ -111,7 +111,7 @@ endpoints! {
     PageAskShare        GET  "/ui/share"               200 Applied      Token   SecretList          share::show_form,
     PageShare           POST "/ui/share"               200 Applied      Token   ShareCreate         share::create,
     PageAskOnce         GET  "/ui/once"                200 Unneeded     Probe   Unknown             share::receive,
-    PageOnce            POST "/ui/once"                200 Applied      Guess   ShareOpen           share::open,
+    PageOnce            POST "/ui/once"                200 Applied  Credentials ShareOpen           share::open,
     PageAskInvitation   GET  "/ui/invitation"          200 Unneeded     Probe   Unknown             invitation::show,
     PageInvitation      POST "/ui/invitation"          200 Latest       Guess   InvitationCheck     invitation::submit,
     PageEngines         GET  "/ui/engines"             200 Applied      Token   MountList           engine::list,

@@ -299,7 +299,7 @@ fn truncated(text: &str) -> Result<TokenText, AppError> {
 /// Parses a code, ignoring whitespace from pasting.
 ///
 /// # Errors
-/// [`AppError::Invalid`] if the code is malformed. This does not count as a failed guess.
+/// [`AppError::Invalid`] if the code is malformed.
 pub fn parse_code(text: &str) -> Result<OneTimeCode, AppError> {
     let mut digits = Zeroizing::new(Vec::with_capacity(text.len()));
     digits.extend(text.bytes().filter(|byte| !byte.is_ascii_whitespace()));

@@ -159,7 +159,8 @@ impl Shares {
         Ok(ids)
     }
 
-    /// Looks up a share by code. A caller that reveals its value must count `None` as a failed guess.
+    /// Looks up a share by code. People return to dead links, and 256 random bits cannot be guessed, so `None` does not
+    /// count towards a lockout.
     pub async fn find(&self, code: &OneTimeCode) -> Result<Option<FoundOneTime>, AppError> {
         self.0.find(code).await
     }

@@ -38,12 +38,12 @@ async fn rejects_token_revoked_mid_request() {
 #[tokio::test]
 async fn lockout_applies_to_in_flight_guesses() {
     let vault = Vault::start(&[("VAULT_AUTH_MAX_FAILURES", "5")]);
-    let secret = json!({"name": "pin", "kind": "manual", "value": "0077"});
-    vault.expect(Method::POST, "/v1/secrets", secret, 201).await;
+    vault.expect(Method::POST, "/v1/sys/auth/userpass", json!({"type": "userpass"}), 204).await;
+    vault.expect(Method::POST, "/v1/auth/userpass/users/ada", json!({"password": "right"}), 204).await;
     let mut pending = Vec::new();
-    for guess in 0..40 {
-        let body = format!(r#"{{"value":"{guess:04}"}}"#);
-        pending.push(send_partial(&vault, "/v1/secrets/pin/verify", "none", &body).await);
+    for guess in 0..12 {
+        let body = format!(r#"{{"password":"{guess:04}"}}"#);
+        pending.push(send_partial(&vault, "/v1/auth/userpass/login/ada", "hvs.none", &body).await);
     }
     tokio::time::sleep(std::time::Duration::from_millis(200)).await;
     for connection in &mut pending {
@@ -52,8 +52,8 @@ async fn lockout_applies_to_in_flight_guesses() {
     let mut verdicts = 0;
     for connection in &mut pending {
         let response = connection.response().await;
-        assert!([200, 429].contains(&response.status), "{response:?}");
-        verdicts += u32::from(response.status == 200);
+        assert!([400, 429].contains(&response.status), "{response:?}");
+        verdicts += u32::from(response.status == 400);
     }
     assert!(verdicts <= 5, "{verdicts} guesses were evaluated");
 }

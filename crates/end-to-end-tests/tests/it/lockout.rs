@@ -42,9 +42,9 @@ async fn list(vault: &Vault, address: &str, token: &str, status: u16) -> Value {
     expect(request.header("authorization", format!("Bearer {token}").into_bytes()), status).await
 }
 
-/// Builds a verify request, which an allowlisted address is denied only while locked out.
-fn verify(vault: &Vault, address: &str) -> RequestBuilder {
-    from_address(vault.request(Method::POST, "/v1/secrets/a/verify"), address).json(&json!({"value": "v"}))
+/// Builds a request that gets 429 while the whole address is locked out, and otherwise 404.
+fn probe(vault: &Vault, address: &str) -> RequestBuilder {
+    from_address(vault.request(Method::GET, "/no/such/path"), address)
 }
 
 /// Asserts a 429 response and returns its `Retry-After` value in seconds.
@@ -67,9 +67,9 @@ async fn a_repeated_token_is_one_guess() {
         let refused = expect(read.header("x-vault-token", "s.of-the-old-server"), 403).await;
         assert_eq!(refused["errors"], json!(["permission denied", "invalid token"]));
     }
-    expect(verify(&vault, READER), 200).await;
+    expect(probe(&vault, READER), 404).await;
     fail(&vault, READER).await;
-    expect_lockout(verify(&vault, READER)).await;
+    expect_lockout(probe(&vault, READER)).await;
 }
 
 /// Missing, placeholder or expired tokens must not lock out every client that shares the address.
@@ -106,14 +106,13 @@ async fn counts_only_possible_guesses() {
     for _ in 0..3 {
         assert_eq!(expired().await.unwrap().status(), 401);
     }
-    expect(verify(&vault, READER), 200).await;
-    expect(verify(&vault, OUTSIDER), 403).await;
+    expect(probe(&vault, READER), 404).await;
+    expect(probe(&vault, OUTSIDER), 404).await;
 
     fail(&vault, READER).await;
-    let wrong = from(Method::POST, "/v1/secrets/a/verify").json(&json!({"value": "guess"}));
-    assert_eq!(expect(wrong, 200).await["valid"], false);
-    expect(verify(&vault, READER), 429).await;
-    expect(verify(&vault, OTHER_READER), 200).await;
+    fail(&vault, READER).await;
+    expect(probe(&vault, READER), 429).await;
+    expect(probe(&vault, OTHER_READER), 404).await;
 }
 
 #[tokio::test]
@@ -128,9 +127,9 @@ async fn a_token_that_a_restore_removed_is_no_guess() {
     vault.resume();
     list(&vault, READER, &lost, 401).await;
     list(&vault, READER, &revoked, 401).await;
-    expect(verify(&vault, READER), 200).await;
+    expect(probe(&vault, READER), 404).await;
     list(&vault, READER, &format!("hvt_{}", "A".repeat(43)), 401).await;
-    expect_lockout(verify(&vault, READER)).await;
+    expect_lockout(probe(&vault, READER)).await;
 }
 
 /// Legitimate clients may share an address with an attacker.
@@ -165,9 +164,8 @@ async fn lockout_allows_requests_that_cannot_be_guesses() {
         }
     }
     expect_lockout(from(Method::GET, "/v1/secrets").bearer_auth("hvt_a-guess")).await;
-    expect_lockout(verify(&vault, READER)).await;
-    expect_lockout(verify(&vault, READER).bearer_auth(&issued)).await;
-    expect(verify(&vault, OTHER_READER), 200).await;
+    expect_lockout(probe(&vault, READER)).await;
+    expect(probe(&vault, OTHER_READER), 404).await;
 }
 
 #[tokio::test]
@@ -178,6 +176,28 @@ async fn locked_address_reads_with_valid_token() {
     read(&vault, READER, 429).await;
     let request = from_address(vault.request(Method::GET, "/v1/secrets/a"), READER);
     expect(request.bearer_auth(&reader), 200).await;
+}
+
+/// Regression test: wrong keys that strangers presented to a gateway locked out the right one.
+#[tokio::test]
+async fn verify_by_a_reader_is_neither_counted_nor_blocked() {
+    for read_auth in ["token", "protected"] {
+        let vault = vault(&[("VAULT_AUTH_MAX_FAILURES", "2"), ("VAULT_READ_AUTH", read_auth)]).await;
+        let gateway = token_with_permissions(&vault, "gateway", &[("read", "a")]).await;
+        let check = |value: &str| {
+            let request = from_address(vault.request(Method::POST, "/v1/secrets/a/verify"), READER);
+            let request = if read_auth == "token" { request.bearer_auth(&gateway) } else { request };
+            request.json(&json!({"value": value}))
+        };
+        for wrong in ["x", "y", "z"] {
+            assert_eq!(expect(check(wrong), 200).await["valid"], false);
+        }
+        expect(probe(&vault, READER), 404).await;
+        fail(&vault, READER).await;
+        fail(&vault, READER).await;
+        expect_lockout(probe(&vault, READER)).await;
+        assert_eq!(expect(check("v"), 200).await["valid"], true);
+    }
 }
 
 #[tokio::test]
@@ -196,7 +216,7 @@ async fn admin_lists_and_lifts_lockouts() {
     for _ in 0..5 {
         fail(&vault, READER).await;
     }
-    expect(verify(&vault, READER), 429).await;
+    expect(probe(&vault, READER), 429).await;
     let list = vault.expect(Method::GET, "/v1/admin/lockouts", Value::Null, 200).await;
     assert_eq!(list.as_array().unwrap().len(), 1, "{list}");
     assert_eq!(list[0]["address"], format!("{READER}/32"));
@@ -205,14 +225,14 @@ async fn admin_lists_and_lifts_lockouts() {
 
     let lift = format!("/v1/admin/lockouts/{READER}");
     vault.expect(Method::DELETE, &lift, Value::Null, 204).await;
-    expect(verify(&vault, READER), 200).await;
+    expect(probe(&vault, READER), 404).await;
     vault.expect(Method::DELETE, &lift, Value::Null, 404).await;
     vault.expect(Method::DELETE, "/v1/admin/lockouts/nobody", Value::Null, 400).await;
     // Lifting a lockout resets the failure count.
     for _ in 0..4 {
         fail(&vault, READER).await;
     }
-    expect(verify(&vault, READER), 200).await;
+    expect(probe(&vault, READER), 404).await;
 }
 
 #[tokio::test]
@@ -234,9 +254,9 @@ async fn treats_mapped_address_as_ipv4() {
     let vault = vault(&[("VAULT_AUTH_MAX_FAILURES", "2")]).await;
     fail(&vault, &format!("::ffff:{READER}")).await;
     fail(&vault, READER).await;
-    expect(verify(&vault, &format!("::ffff:{READER}")), 429).await;
-    expect(verify(&vault, READER), 429).await;
-    expect(verify(&vault, &format!("::ffff:{OTHER_READER}")), 200).await;
+    expect(probe(&vault, &format!("::ffff:{READER}")), 429).await;
+    expect(probe(&vault, READER), 429).await;
+    expect(probe(&vault, &format!("::ffff:{OTHER_READER}")), 404).await;
 }
 
 #[tokio::test]
@@ -248,13 +268,13 @@ async fn failures_and_lockouts_expire() {
         fail(&vault, READER).await;
         tokio::time::sleep(Duration::from_millis(1_050)).await;
     }
-    expect(verify(&vault, READER), 200).await;
+    expect(probe(&vault, READER), 404).await;
     // Two failures within the one-second window.
     fail(&vault, OTHER_READER).await;
     fail(&vault, OTHER_READER).await;
-    assert_eq!(expect_lockout(verify(&vault, OTHER_READER)).await, 1);
+    assert_eq!(expect_lockout(probe(&vault, OTHER_READER)).await, 1);
     tokio::time::sleep(Duration::from_millis(1_050)).await;
-    expect(verify(&vault, OTHER_READER), 200).await;
+    expect(probe(&vault, OTHER_READER), 404).await;
 }
 
 #[tokio::test]

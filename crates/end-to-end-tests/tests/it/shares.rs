@@ -6,7 +6,7 @@ use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
 use crate::audit_log::records;
-use crate::callers::{behind_proxy, from_address, token_with_permissions};
+use crate::callers::{behind_proxy, from_address, new_guess, token_with_permissions};
 use crate::vault::{Vault, expect};
 
 async fn share(vault: &Vault, body: Value) -> String {
@@ -60,19 +60,24 @@ async fn concurrent_opens_have_one_winner() {
     }
 }
 
+/// Regression test: one link in a team's chat locked out the office.
 #[tokio::test]
-async fn only_well_formed_wrong_codes_trigger_lockout() {
+async fn dead_links_lock_nobody_out_and_no_lockout_blocks_a_link() {
     let vault = Vault::start(&behind_proxy(&[("VAULT_AUTH_MAX_FAILURES", "2")]));
-    let code = share(&vault, json!({"value": "v"})).await;
-    let from = |address: &str, code: &str| from_address(open(&vault, code), address);
+    let used = share(&vault, json!({"value": "v"})).await;
+    let valid = share(&vault, json!({"value": "w"})).await;
+    let office = |request| from_address(request, "192.0.2.1");
+    expect(office(open(&vault, &used)), 200).await;
     for _ in 0..3 {
-        expect(from("192.0.2.1", &code[1..]), 400).await;
+        expect(office(open(&vault, &used)), 404).await;
+        expect(office(open(&vault, &used[1..])), 400).await;
     }
-    for _ in 0..2 {
-        expect(from("192.0.2.1", &"0".repeat(64)), 404).await;
+    expect(office(vault.admin(Method::GET, "/v1/tokens")), 200).await;
+
+    for status in [401, 401, 429] {
+        expect(office(vault.request(Method::GET, "/v1/tokens").bearer_auth(new_guess())), status).await;
     }
-    expect(from("192.0.2.1", &code), 429).await;
-    assert_eq!(expect(from("192.0.2.2", &code), 200).await["value"], "v");
+    assert_eq!(expect(office(open(&vault, &valid)), 200).await["value"], "w");
 }
 
 #[tokio::test]

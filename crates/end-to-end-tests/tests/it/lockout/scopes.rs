@@ -3,7 +3,7 @@
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
-use super::{OTHER_READER, OUTSIDER, READER, expect_lockout, fail, list, vault, verify};
+use super::{OTHER_READER, OUTSIDER, READER, expect_lockout, fail, list, probe, vault};
 use crate::callers::{behind_proxy, from_address};
 use crate::vault::{ADMIN, Vault, expect};
 
@@ -94,12 +94,12 @@ async fn leftover_tokens_lock_only_the_bootstrap_token() {
         list(&vault, READER, token, 429).await;
         assert_eq!(sign_in(&vault, &format!("with=token&token={token}")).await, 429);
     }
-    expect(verify(&vault, READER), 200).await;
+    expect(probe(&vault, READER), 404).await;
 
     list(&vault, OTHER_READER, ADMIN, 200).await;
     fail(&vault, OTHER_READER).await;
     fail(&vault, OTHER_READER).await;
-    expect_lockout(verify(&vault, OTHER_READER)).await;
+    expect_lockout(probe(&vault, OTHER_READER)).await;
     expect(look_up(&vault, OTHER_READER, "hvs.old"), 403).await;
 }
 
