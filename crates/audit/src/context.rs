@@ -145,6 +145,8 @@ impl AuditContext {
     /// Sets the actor to the named token.
     pub fn actor(&mut self, token: &str) {
         self.event.actor = Actor::Token(token.to_owned());
+        // A node that has caught up, or a sign-in, can accept a caller whose token was refused at first.
+        self.event.claimed.take_if(|claimed| claimed.is_token);
     }
 
     /// Sets the actor and its entity from an authenticated token.
@@ -161,7 +163,7 @@ impl AuditContext {
         self.event.source = source.map(Arc::new);
     }
 
-    /// Sets whose name a failed login gave.
+    /// Sets whose name a failed login gave, or which token was refused.
     pub fn set_claimant(&mut self, claimant: Claimant) {
         self.event.claimed = Some(Box::new(claimant));
     }

@@ -126,10 +126,9 @@ impl Query {
     fn matches_as_given(&self, record: &Record) -> bool {
         self.from.is_none_or(|from| record.time >= from)
             && self.to.is_none_or(|to| record.time < to)
-            && self
-                .actor
-                .as_ref()
-                .is_none_or(|actor| record.actor_names().any(|name| is_same_actor(name, actor)))
+            && self.actor.as_ref().is_none_or(|actor| {
+                record.actor_names().chain(record.refused_token()).any(|name| is_same_actor(name, actor))
+            })
             && self.person.as_ref().is_none_or(|person| {
                 names_person(record, person) || self.names_alias(record) || self.changes_holder(record)
             })
@@ -202,7 +201,8 @@ fn contains_ignore_case(text: &str, part: &str) -> bool {
 
 fn matches_actor_or_entity(record: &Record, part: &str) -> bool {
     let entity_name = record.entity.iter().map(|entity| entity.name.as_str());
-    record.actor_names().chain(entity_name).any(|name| contains_ignore_case(name, part))
+    let mut names = record.actor_names().chain(entity_name).chain(record.refused_token());
+    names.any(|name| contains_ignore_case(name, part))
 }
 
 fn names_person(record: &Record, person: &str) -> bool {

@@ -151,13 +151,15 @@ impl EntityRecord {
     }
 }
 
-/// Whose name a failed login gave. That does not prove who tried it.
+/// Whose name a failed login gave, or which token was refused. That does not prove who tried it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claimant {
-    /// The mount and name, such as `userpass/ada`.
+    /// The mount and name, such as `userpass/ada`. For a token, its name or accessor.
     pub login: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub entity_id: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_token: bool,
 }
 
 /// See [`TokenSource`].
@@ -381,6 +383,12 @@ impl Record {
         self.actor
             .strip_prefix(TOKEN_PREFIX)
             .or_else(|| Some(self.actor.as_str()).filter(|name| !is_ambiguous(name)))
+    }
+
+    /// Returns the name or accessor of a token that was presented and refused.
+    #[must_use]
+    pub fn refused_token(&self) -> Option<&str> {
+        self.claimed.as_ref().filter(|claimed| claimed.is_token).map(|claimed| claimed.login.as_str())
     }
 
     /// Iterates over the actor and its entity's ID and login. The entity's name could equal another actor.

@@ -28,6 +28,7 @@ impl Logins {
             && let Some(alias) = found.identity.alias_at(mount_accessor)
         {
             return Ok(Some(Claimant {
+                is_token: false,
                 login: login(&alias.logged_name()),
                 entity_id: Some(found.identity.id.to_string()),
             }));
@@ -35,7 +36,7 @@ impl Logins {
         let Ok(name) = AuthName::parse(&name.to_lowercase()) else { return Ok(None) };
         for kind in [SettingKind::User, SettingKind::UserMapping] {
             if self.settings.get(mounted.name(), kind, &name)?.is_some() {
-                return Ok(Some(Claimant { login: login(name.as_str()), entity_id: None }));
+                return Ok(Some(Claimant { login: login(name.as_str()), entity_id: None, is_token: false }));
             }
         }
         Ok(None)

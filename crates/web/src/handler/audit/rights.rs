@@ -16,7 +16,8 @@ pub(super) fn notes(record: &Record) -> Vec<String> {
     };
     let changes = record.rights.iter().filter(|change| !change.holder.is(Kind::Session));
     let mut notes = shortened(changes.map(|change| format!("{prefix}{}", sentence(change))), CHANGES_MAX);
-    notes.extend(record.claimed.iter().map(|claimed| format!("Tried to sign in as {}", claimed.login)));
+    let failed_login = record.claimed.iter().filter(|claimed| !claimed.is_token);
+    notes.extend(failed_login.map(|claimed| format!("Tried to sign in as {}", claimed.login)));
     if record.access.as_ref().is_some_and(|access| access.applied) {
         notes.push("Confirms that this step was applied".to_owned());
     }
