@@ -1,5 +1,6 @@
 //! Chooses the period in which a certificate is valid.
 
+use hyperion_vault_core::duration::format_secs;
 use hyperion_vault_engine::{EngineError, Host, Span, inputs};
 
 use crate::issuer::Issuer;
@@ -68,7 +69,9 @@ impl RequestedValidity {
             (None, None) => {
                 if ttl > max_ttl {
                     warnings.push(format!(
-                        "TTL {ttl}s is longer than permitted maxTTL {max_ttl}s, so maxTTL is being used"
+                        "TTL {} is longer than permitted maxTTL {}, so maxTTL is being used",
+                        format_secs(ttl),
+                        format_secs(max_ttl)
                     ));
                 }
                 now.saturating_add(ttl.min(max_ttl)).min(NO_EXPIRY.1)

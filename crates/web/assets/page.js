@@ -310,15 +310,18 @@
     addEventListener(name, () => { clearTimeout(idle); idle = setTimeout(conceal, HIDE_AFTER_MS) })
   }
 
-  // A link's code is in the URL fragment, which is not sent to the server. Move it to the form and out of the history.
+  // A link's code is in the URL fragment, which is not sent to the server. Move it to the form and out of the address.
+  // This tab keeps a one-time code for a reload. The sign-in page keeps nothing, because its field may hold a token.
   const takeCode = () => {
     const code = find('#code, #token')
+    const isRevisit = performance.getEntriesByType('navigation')[0]?.type !== 'navigate'
     // A fragment that names an element comes from a link within the page.
-    if (!code || location.hash.length < 2 || find(':target')) return
-    code.value = location.hash.slice(1)
+    const text = (!find(':target') && location.hash.slice(1)) || (isRevisit && history.state?.code)
+    if (!code || !text) return
+    code.value = text
     code.closest('.field').hidden = true
     find('[name=with][value=token]')?.click()
-    history.replaceState(null, '', location.pathname)
+    history.replaceState(code.id === 'code' ? { code: text } : null, '', location.pathname)
   }
   takeCode()
   addEventListener('hashchange', () => {

@@ -93,15 +93,26 @@ impl HandlerError {
         let HandlerError::Request(request @ RequestError::App(error)) = &self else { return Err(self) };
         let message = match error {
             AppError::Unconfirmed { .. } => UNCONFIRMED.to_owned(),
-            AppError::Denied { .. }
-            | AppError::OtherVersion { .. }
-            | AppError::Replaced
-            | AppError::External(_) => sentence(&error.to_string()),
+            AppError::OtherVersion { current, .. } => format!(
+                "Nothing was changed, because the secret has changed since you opened the page. It is now at version \
+                 {current}. Review that version and try again."
+            ),
+            AppError::Denied { .. } | AppError::Replaced | AppError::External(_) => {
+                sentence(&error.to_string())
+            }
             error if error.is_unavailability() => sentence(&error.to_string()),
             _ => return self.into_form_message().map(Problem::invalid),
         };
         request.log();
         Ok(Problem { status: request.status(), message })
+    }
+
+    /// Whether a change was refused because a value would stop needing a token.
+    pub(crate) fn is_loss_of_protection(&self) -> bool {
+        matches!(
+            self,
+            HandlerError::Request(RequestError::App(AppError::Rejected(ErrorCode::ProtectionLost, _)))
+        )
     }
 
     /// Returns a message to display in the form if the user can correct the error, or `self` otherwise.

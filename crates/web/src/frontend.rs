@@ -129,6 +129,8 @@ impl WebUi {
             call.select_mount(&self.secret_mounts, &path)?;
         }
         let turn = self.submissions.wait_for_turn(endpoint, call).await?;
+        // A share opens only once anyway, and its own page says how to get a new link.
+        let turn = turn.filter(|turn| !(endpoint == Endpoint::PageOnce && turn.is_closed()));
         if let Some(result) = turn.as_ref().and_then(|turn| turn.repetition(call)) {
             return result;
         }

@@ -19,6 +19,7 @@ mod form;
 mod frontend;
 mod handler;
 mod html;
+mod line_diff;
 mod line_joiner;
 mod listing;
 mod mount;

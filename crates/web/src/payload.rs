@@ -11,6 +11,7 @@ use hyperion_vault_formats::{
 };
 use zeroize::Zeroizing;
 
+use crate::line_diff;
 use crate::view::{Change, Content, Difference, DifferenceRow, DisplayValue, Plaintext, Value, ValueFormat};
 
 pub(crate) const USERNAME: &str = "username";
@@ -275,7 +276,7 @@ pub(crate) fn difference(
                 same += 1;
                 continue;
             }
-            Some(before) => Change::Changed { old_value: shown(before), new_value: shown(value) },
+            Some(before) => line_diff::change(shown(before), shown(value)),
             None => Change::Added(shown(value)),
         };
         rows.push(DifferenceRow { key: label(key), change });

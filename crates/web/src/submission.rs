@@ -115,6 +115,11 @@ impl Submissions {
 }
 
 impl Turn<'_> {
+    /// Whether the form has made its change, and the response is gone.
+    pub(crate) fn is_closed(&self) -> bool {
+        matches!(*self.state, State::Closed)
+    }
+
     /// Responds to a repetition, or returns `None` if the form has not changed anything yet.
     pub(crate) fn repetition(&self, call: &mut Call) -> Option<HandlerResult> {
         let result = match &*self.state {

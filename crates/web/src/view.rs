@@ -44,7 +44,7 @@ pub use admin::{
 pub use attention::{Alert, Attention, Findings, ProblemsPage, SilenceRow};
 pub use audit::{Audit, AuditFilter, AuditOutcome, AuditRecord, AuditResource, Integrity, Trail};
 pub use cli_login::ApproveLogin;
-pub use difference::{Change, Difference, DifferenceRow};
+pub use difference::{Change, Difference, DifferenceRow, Hunk, HunkKind};
 pub use draft::{Draft, Editor, Expansion, Export, Intent, Place};
 pub use edit::{
     Alphabet, Edit, EditPermissions, Entry, EnvLine, ExistingSecret, Format, Generated, Generator,

@@ -41,7 +41,7 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let reach = ui.audit_trails.reach(user.reviewer()?);
     let (found, reach) = futures::future::join(search, reach).await;
     let FoundRecords { mut records, next, unreachable, damaged } = found?;
-    records.iter_mut().for_each(|record| lead_with_match(record, &filter.name));
+    records.iter_mut().for_each(|record| lead_with_match(record, &filter));
     let heads = ui.audit_heads.all(user.reviewer()?)?;
     let trails: Vec<Trail> = heads.iter().filter_map(|heads| trail(heads, ui.node_id, &reach)).collect();
     let local = trails.iter().find(|trail| trail.is_this_node);
@@ -121,12 +121,13 @@ impl Export {
 
 fn parse_query(user: &User, call: &mut Call) -> Result<(AuditFilter, Cursor), HandlerError> {
     user.reviewer()?;
-    let [name, actor, person, action, outcome, since, before] =
-        call.query(["name", "actor", "person", "action", "outcome", "since", "before"])?;
-    let [name, actor, person, action, outcome, since] =
-        [name, actor, person, action, outcome, since].map(|text| text.unwrap_or_default().trim().to_owned());
+    let [name, path, actor, person, action, outcome, since, before] =
+        call.query(["name", "path", "actor", "person", "action", "outcome", "since", "before"])?;
+    let [name, path, actor, person, action, outcome, since] =
+        [name, path, actor, person, action, outcome, since]
+            .map(|text| text.unwrap_or_default().trim().to_owned());
     let cursor = Cursor::parse(before.as_deref().unwrap_or_default());
-    Ok((AuditFilter { name, actor, person, action, outcome, since }, cursor))
+    Ok((AuditFilter { name, path, actor, person, action, outcome, since }, cursor))
 }
 
 fn query(ui: &WebUi, filter: &AuditFilter, now: Timestamp, limit: usize) -> Query {
@@ -138,6 +139,7 @@ fn query(ui: &WebUi, filter: &AuditFilter, now: Timestamp, limit: usize) -> Quer
         from: since(&filter.since, now),
         actor_part: filter.actor.clone(),
         person: Some(filter.person.clone()).filter(|person| !person.is_empty()),
+        name: Some(filter.path.clone()).filter(|path| !path.is_empty()),
         about: filter.name.clone(),
         rights_only: filter.action == "rights",
         actions: actions.filter(matches_action).collect(),
@@ -226,13 +228,14 @@ fn outcome(record: &Record) -> AuditOutcome {
 }
 
 /// A row names only the first secret of its record. This makes that one the secret for which the user has filtered.
-fn lead_with_match(record: &mut Record, filter: &str) {
-    let filter = filter.to_lowercase();
+fn lead_with_match(record: &mut Record, filter: &AuditFilter) {
+    let part = filter.name.to_lowercase();
     let mount = record.mount.as_deref().unwrap_or(BUILT_IN_MOUNT);
     let matches = |name: &str| {
-        let is_bare = FullPath::is_full(&filter) && !FullPath::is_full(name);
-        let name = if is_bare { FullPath::of(mount, name).to_string() } else { name.to_owned() };
-        name.to_lowercase().contains(&filter)
+        let path =
+            if FullPath::is_full(name) { name.to_owned() } else { FullPath::of(mount, name).to_string() };
+        let searched = if FullPath::is_full(&part) { path.as_str() } else { name };
+        (filter.path.is_empty() || path == filter.path) && searched.to_lowercase().contains(&part)
     };
     if !record.action.as_str().starts_with("secret.") || record.name.as_deref().is_some_and(matches) {
         return;
@@ -254,7 +257,9 @@ pub(super) fn record(record: &Record, exists: impl Fn(&str, &str) -> bool) -> Au
     let is_secret = record.action.as_str().starts_with("secret.");
     AuditRecord {
         at: record.time,
-        actor: display::caller(record).to_owned(),
+        actor: record
+            .refused_token()
+            .map_or_else(|| display::caller(record).to_owned(), |token| format!("{token} (not accepted)")),
         action: record.action.as_str().to_owned(),
         about: match &record.name {
             _ if record.certificate.is_some() || is_counted_success(record) => {

@@ -96,12 +96,13 @@ async fn share_secret(
     page: &Share,
     call: &mut Call,
 ) -> Result<ShareLink, HandlerError> {
-    let name =
-        call.mount().name(&page.secret.value).map_err(|error| AppError::Invalid(format!("name {error}")))?;
+    let source = ui.locate(user, &page.secret.value)?;
+    let name = source.secret("")?;
     // Audit the read separately from the creation of the share.
+    call.audit.set_mount(source.user.principal.mount.additional_path());
     call.audit.set_name(name.as_str());
     call.audit.set_action(AuditAction::SecretRead, 200);
-    let whole = read_whole(ui, user, &name, call).await?;
+    let whole = read_whole(ui, &source.user, &name, call).await?;
     call.audit.record_before_change().await.map_err(AppError::from)?;
     call.audit.set_action(AuditAction::ShareCreate, 200);
     let parts = match &whole {
@@ -111,9 +112,9 @@ async fn share_secret(
     };
     let value = Bytes::from(share_payload(&whole)?.as_slice());
     let has_keys = !matches!(whole, SecretPayload::Opaque(_));
-    let path = FullPath::of(call.mount().path(), name.as_str());
+    let path = FullPath::of(source.mount(), name.as_str());
     let new = NewShare::parse(value, Some(page.lifetime))?.of_secret(&path, has_keys);
-    store(ui, user, new, format!("{parts} of {name}"), call).await
+    store(ui, user, new, format!("{parts} of {}", page.secret.value), call).await
 }
 
 async fn store(
@@ -148,7 +149,6 @@ pub(crate) async fn open(ui: &WebUi, call: &mut Call) -> HandlerResult {
         return retry_page(StatusCode::BAD_REQUEST, reason, call);
     };
     let found = ui.shares.find(&code).await?;
-    call.record_guess(found.is_some())?;
     let has_keys = found.as_ref().is_some_and(FoundOneTime::has_keys);
     let opened = match found {
         Some(found) => {
@@ -169,8 +169,8 @@ pub(crate) async fn open(ui: &WebUi, call: &mut Call) -> HandlerResult {
             render_view(StatusCode::OK, &page, RenderMode::Page)
         }
         Err(AppError::NotFound(_)) => {
-            let reason = "This link is invalid, has expired or was already used. If you did not open it, \
-                          tell the sender immediately so that they can change the secret.";
+            let reason = "This link is invalid, has expired or was already used. Ask the sender for a new link. If you \
+                          did not open this one, tell them immediately so that they can change the secret.";
             retry_page(StatusCode::NOT_FOUND, reason, call)
         }
         Err(other) => Err(other.into()),

@@ -59,6 +59,8 @@ pub struct Trail {
 pub struct AuditFilter {
     /// Part of the name of a secret, role or token, or an address.
     pub name: String,
+    /// The full path of exactly one secret.
+    pub path: String,
     pub actor: String,
     /// Covers their linked logins and former names.
     pub person: String,
@@ -96,9 +98,10 @@ impl AuditFilter {
     ];
 
     fn address(&self, before: &str) -> String {
-        let AuditFilter { name, actor, person, action, outcome, since } = self;
+        let AuditFilter { name, path, actor, person, action, outcome, since } = self;
         query_string(&[
             ("name", name),
+            ("path", path),
             ("actor", actor),
             ("person", person),
             ("action", action),

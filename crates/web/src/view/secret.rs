@@ -12,7 +12,7 @@ use hyperion_vault_core::vendor_expiry::parse_date;
 use super::frame::{self, Framed, Section};
 use super::timeline::Timeline;
 use super::tree::{self, Crumb};
-use super::{Change, Content, Difference, Frame, Lazy, Link, Rotation, ValueFormat, parts};
+use super::{Change, Content, Difference, Frame, HunkKind, Lazy, Link, Rotation, ValueFormat, parts};
 use crate::html::{self, Html, RenderError, RenderMode, View};
 use crate::{display, filters};
 

@@ -10,6 +10,7 @@ use super::{DAY, HOUR, MINUTE, Sample, Text, ago, ahead, frame, sample};
 pub(super) fn samples(text: Text) -> Vec<Sample> {
     let filter = AuditFilter {
         name: text("db"),
+        path: text("/secret/shop/db"),
         actor: text("ci/deploy"),
         person: text("ada"),
         action: text("read"),

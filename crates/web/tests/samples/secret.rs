@@ -1,9 +1,9 @@
 use hyperion_vault_core::target::{SslMode, TargetKind};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_web::view::{
-    Change, Content, Deletion, Difference, DifferenceRow, DisplayValue, Field, Frame, Lazy, Link, Plaintext,
-    Reader, Reads, Relocate, Relocation, Reveal, Rotation, Secret, SecretPermissions, SecretRead,
-    SecretReads, Target, TargetFields, TestedLogin, Value, ValueFormat, ValueFragment, Version,
+    Change, Content, Deletion, Difference, DifferenceRow, DisplayValue, Field, Frame, Hunk, HunkKind, Lazy,
+    Link, Plaintext, Reader, Reads, Relocate, Relocation, Reveal, Rotation, Secret, SecretPermissions,
+    SecretRead, SecretReads, Target, TargetFields, TestedLogin, Value, ValueFormat, ValueFragment, Version,
     VersionOrigin, VersionState,
 };
 
@@ -232,7 +232,11 @@ fn pairs(text: Text) -> Secret {
     let open = |value: &str| DisplayValue::Open(plain(text, value));
     let row = |key: &str, change| DifferenceRow { key: text(key), change };
     let changed = Change::Changed { old_value: open("16"), new_value: open("24") };
+    let lines =
+        [(HunkKind::Unchanged, "[pool]"), (HunkKind::Removed, "idle = 2"), (HunkKind::Added, "idle = 4")];
+    let hunks = lines.map(|(kind, line)| Hunk { kind, text: plain(text, line) });
     let rows = vec![
+        row("POOL_CONFIG", Change::Lines(hunks.into())),
         row("LEGACY_IMPORT_PASSWORD", Change::Removed(DisplayValue::Masked)),
         row("DATABASE_POOL_SIZE", changed),
         row(

@@ -6,9 +6,9 @@ use serde_json::json;
 use super::browser::Browser;
 use super::tab::Tab;
 use super::{assert_accessible, put, sign_in};
-use crate::callers::token_with_permissions;
+use crate::callers::{revoke_token, token_with_permissions};
 use crate::terminal::{expect_code, run};
-use crate::vault::Vault;
+use crate::vault::{Vault, expect};
 
 fn create_link(browser: &mut Browser, holds: &str) -> String {
     browser.click("Create link");
@@ -19,6 +19,9 @@ fn create_link(browser: &mut Browser, holds: &str) -> String {
 /// Returns the keys and values that the recipient sees.
 fn reveal(browser: &mut Browser, link: &str) -> serde_json::Value {
     browser.open(link);
+    // Regression test: after a reload, the page asked for the code that it had removed from the address.
+    browser.wait_for("location.hash === '' && document.querySelector('#code')?.value.length === 64");
+    browser.reload();
     browser.click("Reveal secret");
     browser.wait_for(
         "document.body.innerText.includes('no longer valid') && document.readyState === 'complete'",
@@ -83,4 +86,47 @@ async fn cli_names_the_secret_and_the_api_checks_it() {
     }
     let stranger = Tab::new(&vault, &token_with_permissions(&vault, "stranger", &[]).await).await.api;
     stranger.expect(r#"POST /v1/shares?source=shop/db {"value":"v"}"#, 403).await;
+}
+
+/// Regression test: Share refused a full path, and a secret's link to the audit log also listed its namesakes.
+#[tokio::test]
+async fn full_paths_select_one_secret_in_any_mount() {
+    let vault = Vault::start(&[]);
+    put(&vault, "bank", "value").await;
+    put(&vault, "bank-old", "value").await;
+    let mut admin = Tab::admin(&vault).await;
+    admin.api.json(r#"POST /v1/sys/mounts/payroll {"type":"kv-v2"}"#).await;
+    admin.api.json(r#"POST /v1/payroll/data/bank {"data":{"pin":"1"}}"#).await;
+    admin.send("POST /ui/share what=secret&secret=/payroll/bank&life=3600").await;
+    admin.shows("all keys and values of /payroll/bank");
+
+    admin.open("/ui/secrets/bank").await.shows("/ui/audit?path=/secret/bank\"");
+    admin.open("/ui/audit?path=/secret/bank").await.shows(">bank<").lacks("bank-old").lacks("create share");
+    admin.open("/ui/audit?path=/payroll/bank").await.shows("create share");
+}
+
+/// Regression test: the record said only `anonymous`, so nobody could tell which token was still in use.
+#[tokio::test]
+async fn audit_log_names_a_revoked_token() {
+    let vault = Vault::start(&[]);
+    let token = token_with_permissions(&vault, "forgotten", &[("read", "*")]).await;
+    revoke_token(&vault, "forgotten").await;
+    expect(vault.request(Method::GET, "/v1/secrets").bearer_auth(token), 401).await;
+    let mut admin = Tab::admin(&vault).await;
+    let found = admin.api.json("GET /v1/admin/audit?actor=forgotten").await;
+    assert_eq!(found["records"][0]["actor"], "anonymous");
+    assert_eq!(found["records"][0]["claimed"], json!({"login": "forgotten", "is_token": true}));
+    admin.open("/ui/audit?actor=forgotten").await.shows("forgotten (not accepted)").lacks("Tried to sign in");
+}
+
+#[tokio::test]
+async fn versions_are_compared_by_line_and_a_stale_rollback_is_explained() {
+    let vault = Vault::start(&[]);
+    put(&vault, "conf", "host=a\nport=1").await;
+    vault.expect(Method::PUT, "/v1/secrets/conf", json!({"value": "host=a\nport=2"}), 200).await;
+    let mut admin = Tab::admin(&vault).await;
+    admin.send("POST /ui/secrets/conf reveal_both=1").await;
+    admin.shows(">host=a<").shows(">port=1<").shows(">port=2<");
+    admin.send("POST /ui/secrets/conf rollback=1&seen=1").await;
+    admin.expect(412, "has changed since you opened the page. It is now at version 2.");
 }

@@ -24,6 +24,8 @@ use crate::response::{render_mode, render_view};
 use crate::session::User;
 use crate::view::{EnginePage, Grid, Link, Pane, Row, query_string};
 
+/// The route by which an authority revokes a certificate.
+const REVOKE: &str = "revoke";
 const NO_SUCH_PAGE: AppError = AppError::NotFound("no such page");
 /// The value of `?do=` that creates an item.
 const NEW: &str = "new";
@@ -213,7 +215,7 @@ impl<'a> Screen<'a> {
     /// Whether the page is that of a certificate, and `route` revokes it by the serial number in its first field.
     fn revokes_item(&self, route: &Route) -> bool {
         let shown = self.collection.filter(|_| !self.name.is_empty()).zip(self.engine.authority());
-        route.pattern == "revoke"
+        route.pattern == REVOKE
             && shown.is_some_and(|(shown, authority)| shown.resource == authority.certificates())
     }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::form::{Entered, RouteInputs};
 use super::output::{self, Data};
-use super::{NEW, NO_SUCH_PAGE, Screen, code, leases, listing, setup};
+use super::{NEW, NO_SUCH_PAGE, REVOKE, Screen, code, leases, listing, setup};
 use crate::failure::{HandlerResult, sentence};
 use crate::form::Form;
 use crate::notice::{Notice, NoticeKind};
@@ -121,7 +121,11 @@ pub(super) async fn submit(screen: &Screen<'_>, posted: &Form, call: &mut Call) 
     if reply.response.data.is_some() && has_result(route) {
         panes.extend(output::result(route, &reply, screen.user.frame(call).now)?);
     } else if panes.is_empty() {
-        let subject = if name.is_empty() { &screen.mount.path } else { name };
+        let subject = match name {
+            _ if route.pattern == REVOKE => "Certificate",
+            "" => &screen.mount.path,
+            name => name,
+        };
         return screen.ui.redirect_with_notice(call, &Notice::new(notice(screen, route), subject), &next);
     } else {
         panes.insert(0, Pane::Verdict(true, "The change was made.".to_owned()));
@@ -171,6 +175,7 @@ fn notice(screen: &Screen<'_>, route: &Route) -> NoticeKind {
     match route.verb {
         _ if screen.is_creating() => NoticeKind::Created,
         Verb::Delete => NoticeKind::Deleted,
+        _ if route.pattern == REVOKE => NoticeKind::Revoked,
         _ if route.rotates || remedies.any(|remedy| remedy.rotation == Some(route.pattern)) => {
             NoticeKind::Rotated
         }
