@@ -100,6 +100,9 @@ pub struct CopyRequest {
     // Always sent, so that a server that would copy them anyway refuses the request.
     #[serde(default)]
     pub history: bool,
+    /// Whether to copy only the current value, description and custom metadata, into a secret that is not rotated.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fixed: bool,
 }
 
 /// One secret of `GET /v1/deleted`.

@@ -1,11 +1,13 @@
 //! Moving and copying secrets.
 
+use std::collections::BTreeMap;
+
 use hyperion_vault_api::history::{CopyRequest, RelocateRequest};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::secrets::{MoveCopyPermits, Secrets};
 use hyperion_vault_core::policy::Principal;
-use hyperion_vault_pipeline::Call;
+use hyperion_vault_pipeline::{Call, respond};
 
 use crate::secrets::{request, response};
 use crate::{HandlerResult, if_match, lookalike};
@@ -17,14 +19,49 @@ pub(crate) async fn relocate(secrets: &Secrets, mounts: &SecretMounts, call: &mu
 
 pub(crate) async fn copy(secrets: &Secrets, mounts: &SecretMounts, call: &mut Call) -> HandlerResult {
     let (principal, body) = call.principal_with::<CopyRequest>().await?;
-    let kind = if body.history { Kind::CopyWithHistory } else { Kind::Copy };
+    let kind = match (body.history, body.fixed) {
+        (false, false) => Kind::Copy,
+        (false, true) => Kind::FixedCopy,
+        (true, false) => Kind::CopyWithHistory,
+        (true, true) => {
+            return Err(AppError::Invalid(
+                "a fixed copy has no history; send only one of the two".to_owned(),
+            )
+            .into());
+        }
+    };
     move_or_copy(kind, &principal, &body.to, secrets, mounts, call).await
+}
+
+/// Fails as one of these copies or moves would, if it left a protected value readable without a token.
+pub(crate) fn check(
+    secrets: &Secrets,
+    mounts: &SecretMounts,
+    caller: &Principal,
+    transfers: &BTreeMap<String, String>,
+) -> HandlerResult {
+    let locate = |text: &str| {
+        let (principal, name) = mounts.locate(caller, text)?;
+        let name = principal.mount.name(&name);
+        let name = name.map_err(|rule| AppError::Invalid(format!("a name in transfers {rule}")))?;
+        Ok::<_, AppError>((principal, name))
+    };
+    let mut names = Vec::new();
+    for (from, to) in transfers {
+        let (at_source, from) = locate(from)?;
+        let (at_destination, to) = locate(to)?;
+        MoveCopyPermits::authorize((&at_source, &from), (&at_destination, &to), false)?;
+        names.push((from, to));
+    }
+    secrets.check_transfers(&Vec::from_iter(names.iter().map(|(from, to)| (from, to))))?;
+    Ok(respond::no_content())
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Move,
     Copy,
+    FixedCopy,
     CopyWithHistory,
 }
 
@@ -47,6 +84,7 @@ async fn move_or_copy(
     let permits = MoveCopyPermits::authorize((principal, &from), (&at_destination, &to), kind == Kind::Move)?;
     let secret = match kind {
         Kind::Copy => secrets.copy_current(&permits, expected.as_ref(), &mut call.audit).await?,
+        Kind::FixedCopy => secrets.copy_fixed(&permits, expected.as_ref(), &mut call.audit).await?,
         Kind::Move | Kind::CopyWithHistory => {
             secrets.relocate(&permits, expected.as_ref(), &mut call.audit).await?
         }

@@ -33,8 +33,9 @@ pub(crate) fn check_personal_paths(
     found.add_alias_name(view, [path.as_str(), &mount.api_accessor()], name.as_str())?;
     let Some(paths) = found.describe() else { return Ok(()) };
     Err(AppError::Conflict(format!(
-        "a new user named {name} would get the secrets that are already under that name ({paths}); choose another \
-         name, or move or delete them first"
+        "a new user named {name} would get the secrets that are already under that name ({paths}); if they are \
+         meant for this person, move them away with `secret mv`, create the user and move them back; otherwise delete \
+         them or choose another name"
     )))
 }
 

@@ -15,7 +15,7 @@ use super::omissions;
 use super::precondition::Precondition;
 use crate::bulk::{self, BulkError};
 use crate::failure::with_hint;
-use crate::insist::Insist;
+use crate::insist::{AllowTokenlessReads, Insist};
 use crate::output::{line, printable, report_error};
 
 /// Copy a secret or a folder.
@@ -39,7 +39,7 @@ pub(super) struct CopyArgs {
     /// Copy the past versions too. Whoever can read the copy can then read them
     #[arg(long)]
     history: bool,
-    /// Copy only the current version, which is the default
+    /// Copy only the current value, description and metadata, into a secret that is not rotated
     #[arg(long, conflicts_with = "history")]
     no_history: bool,
     #[command(flatten)]
@@ -71,12 +71,15 @@ struct RelocateOptions {
     #[command(flatten)]
     insist: Insist,
     #[command(flatten)]
+    tokenless: AllowTokenlessReads,
+    #[command(flatten)]
     precondition: Precondition,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Operation {
     Copy,
+    FixedCopy,
     CopyWithHistory,
     Move,
 }
@@ -85,7 +88,13 @@ enum Operation {
 type Pairs = Vec<(String, String)>;
 
 pub(super) async fn copy(client: &Client, args: &CopyArgs) -> anyhow::Result<()> {
-    let operation = if args.history { Operation::CopyWithHistory } else { Operation::Copy };
+    let operation = if args.history {
+        Operation::CopyWithHistory
+    } else if args.no_history {
+        Operation::FixedCopy
+    } else {
+        Operation::Copy
+    };
     relocate(client, &args.from, &args.to, operation, args.no_clobber, &args.options).await
 }
 
@@ -99,9 +108,9 @@ async fn relocate(
     to: &str,
     operation: Operation,
     skip_existing: bool,
-    RelocateOptions { dry_run, insist, precondition }: &RelocateOptions,
+    RelocateOptions { dry_run, insist, tokenless, precondition }: &RelocateOptions,
 ) -> anyhow::Result<()> {
-    let client = &insist.apply(client);
+    let client = &tokenless.apply(&insist.apply(client));
     let at = client.locate(to).await.map_err(with_hint)?;
     // A mount is a folder, with or without its slash.
     let to = &[at.root(), at.name()].concat();
@@ -133,7 +142,9 @@ async fn relocate(
         if *dry_run {
             ensure!(listed.contains(from), "{from} does not exist, or your token cannot list it");
             ensure!(!exists, "{to} already exists; nothing was changed");
-            return preview(client, operation, &[(from.to_owned(), to)]).await;
+            let pairs = [(from.to_owned(), to)];
+            tokenless.check(client, &pairs).await?;
+            return preview(client, operation, &pairs).await;
         }
         let done = if operation == Operation::Move { "moved" } else { "copied" };
         let is_also_folder = omissions::is_also_folder(client, from).await.unwrap_or_default();
@@ -150,7 +161,7 @@ async fn relocate(
     leave_out_destination(client, &folder, &at, &mut pairs).await?;
     ensure!(!pairs.is_empty(), "no secrets found in {from}");
     omissions::check_folder(client, &folder, &listed).await.map_err(with_hint)?;
-    if operation == Operation::Copy {
+    if matches!(operation, Operation::Copy | Operation::FixedCopy) {
         skip_deleted(&secrets, &mut pairs)?;
     }
     check_bare_destinations(client, from, &Vec::from_iter(pairs.iter().map(|(_, to)| to.as_str()))).await?;
@@ -168,6 +179,7 @@ async fn relocate(
         let moving = pairs.iter().map(|(from, _)| from.as_str());
         insist.check_removal(client, &folder, moving, Some(at.client().mount())).await?;
     }
+    tokenless.check(client, &pairs).await?;
     if *dry_run {
         return preview(client, operation, &pairs).await;
     }
@@ -281,6 +293,7 @@ async fn relocate_one(
 ) -> Result<(), ClientError> {
     let done = match operation {
         Operation::Copy => client.copy_secret(from, to, false).await,
+        Operation::FixedCopy => client.copy_secret_fixed(from, to).await,
         Operation::CopyWithHistory => client.copy_secret(from, to, true).await,
         Operation::Move => client.move_secret(from, to).await,
     };

@@ -203,7 +203,7 @@ fn a_copy_has_history_only_when_asked() {
 fn a_copy_without_history_is_not_rotated() {
     let vault = start();
     let admin = Cli::admin(&vault);
-    admin.ok("secret put shop/key --rotate-every 1d");
+    admin.ok("secret put shop/key --kind automatic --rotate-every 1d");
     admin.ok("secret cp shop/key demo/rotating");
     admin.ok("secret cp --no-history shop/key demo/fixed");
     assert_eq!(admin.ok("secret get demo/fixed"), admin.ok("secret get shop/key"));
