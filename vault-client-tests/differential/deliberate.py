@@ -108,6 +108,18 @@ def login_after_change(case: Case) -> bool:
     return (is_refused or is_about_rights) and any(case.world.login_changed(token) for token in tokens)
 
 
+@_rule("Changed password", end_sequence)
+def accessors_after_new_password(case: Case) -> bool:
+    world = case.world
+    of_users = (token for token in world.origins if world.source(token).startswith("auth/userpass/"))
+    return case.at("auth/token/accessors") and any(world.source_changed(token) for token in of_users)
+
+
+@_rule("Renewal", discard)
+def renewal_without_second_factor(case: Case) -> bool:
+    return case.at(RENEWAL) and case.statuses(200, 400) and case.vault_says("now requires a second factor")
+
+
 @_rule("Default TTLs", end_sequence)
 def working_day(case: Case) -> bool:
     is_person = case.world.source(subject(case.step)) == "auth/ldap/config"

@@ -1,5 +1,6 @@
 """What exists during a sequence, learned from the responses. It guides generation and narrows the exceptions."""
 
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network
@@ -8,6 +9,8 @@ from .random_values import items
 from .step import ROOT, Exchange, Object, Response, Step
 
 TOKEN_CAP = "its token cannot last longer"
+# Ends the path of one field of a user or role, whose change can affect running tokens.
+RIGHTS_FIELD = re.compile(r"/(policies|password|bound-cidr-list|[a-z-]+-bound-cidrs)$")
 RESULTS = ("ciphertext", "signature", "hmac", "backup")
 # The fields of a Transit request that are needed to use its result.
 PARAMETERS = (
@@ -165,7 +168,7 @@ class World:
         if step.method in ("POST", "DELETE") and step.path.startswith(("auth/ldap/users/", "auth/ldap/groups/")):
             self.directory_changed = step.number
         if step.method == "POST":
-            self.written[step.path.removesuffix("/policies")] = step.number
+            self.written[RIGHTS_FIELD.sub("", step.path)] = step.number
         if step.path.startswith("identity/") and data.get("id") == f"$id:{step.number}":
             self.identities.setdefault(step.path.split("/")[1], []).append(data["id"])
         if step.path.startswith("sys/auth/") and "accessor" in data:

@@ -84,7 +84,7 @@ impl Method for CertificateMethod {
     }
 
     /// Requires the certificate that was used at login, and that the role still accepts it. With `disable_binding`, it
-    /// only must not be revoked.
+    /// only must be unrevoked and have an allowed name.
     fn check_renewal<'a>(
         &'a self,
         host: &'a dyn Host,
@@ -125,13 +125,13 @@ impl Method for CertificateMethod {
         let config = host.setting::<CertificateConfig>(&AuthName::default())?;
         let is_checked = config.is_none_or(|config| !config.disables_binding);
         // A token does not record its certificate.
-        Ok((is_checked && may_admit_fewer(old, new))
+        Ok((allows_fewer_names(old, new) || (is_checked && has_lost_certificate(old, new)))
             .then(|| "any whose certificate the role no longer admits".to_owned()))
     }
 }
 
-/// Whether the role has lost a trusted certificate or an allowed name, or has gained a constraint.
-fn may_admit_fewer(old: &CertificateRole, new: &CertificateRole) -> bool {
+/// Whether the role has lost an allowed name, or has gained a constraint.
+fn allows_fewer_names(old: &CertificateRole, new: &CertificateRole) -> bool {
     let is_narrower = |(old, new): (&Vec<String>, &Vec<String>)| {
         !new.is_empty() && (old.is_empty() || old.iter().any(|name| !new.contains(name)))
     };
@@ -142,9 +142,12 @@ fn may_admit_fewer(old: &CertificateRole, new: &CertificateRole) -> bool {
         (&old.uris, &new.uris),
         (&old.organizational_units, &new.organizational_units),
     ];
-    let trusted = trusted_certificates(new).unwrap_or_default();
     names.into_iter().any(is_narrower)
-        || trusted_certificates(old).unwrap_or_default().iter().any(|former| !trusted.contains(former))
+}
+
+fn has_lost_certificate(old: &CertificateRole, new: &CertificateRole) -> bool {
+    let trusted = trusted_certificates(new).unwrap_or_default();
+    trusted_certificates(old).unwrap_or_default().iter().any(|former| !trusted.contains(former))
 }
 
 fn revoked_error() -> AuthError {

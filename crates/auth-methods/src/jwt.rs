@@ -26,10 +26,12 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use hyperion_vault_auth::{
-    Alias, AuthError, Credential, Declaration, Host, Method, Request, Response, SignOn, Verified, required,
+    Alias, AuthError, Credential, Declaration, Host, Method, PresentedCertificates, Request, Response,
+    SignOn, Verified, required,
 };
-use hyperion_vault_core::auth::{AuthName, JwtConfig, JwtRole};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, JwtConfig, JwtRole};
 use hyperion_vault_core::identity::DirectoryId;
+use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_engine::CallOutcome;
 use hyperion_vault_engine::fields::Fields;
 use zeroize::Zeroizing;
@@ -80,6 +82,30 @@ impl Method for JwtMethod {
                 Credential::Password { .. } => Err(AuthError::undeclared()),
             }
         })
+    }
+
+    /// Requires that the role still admits the claims of the login.
+    fn check_renewal<'a>(
+        &'a self,
+        _: &'a dyn Host,
+        role: &'a ClusterSetting,
+        grant: &'a TokenGrant,
+        _: &'a PresentedCertificates,
+    ) -> BoxFuture<'a, Result<(), AuthError>> {
+        Box::pin(async move { check_login(role, grant) })
+    }
+
+    fn newly_refuses(
+        &self,
+        _: &dyn Host,
+        old: &ClusterSetting,
+        new: &ClusterSetting,
+        grant: &TokenGrant,
+    ) -> Result<Option<String>, AuthError> {
+        Ok(check_login(old, grant)
+            .ok()
+            .and_then(|()| check_login(new, grant).err())
+            .map(|error| error.to_string()))
     }
 
     fn begin_sign_on<'a>(
@@ -140,8 +166,16 @@ impl JwtMethod {
     }
 }
 
+fn check_login(role: &ClusterSetting, grant: &TokenGrant) -> Result<(), AuthError> {
+    let ClusterSetting::JwtRole(role) = role else { return Err(AuthError::undeclared()) };
+    let Some(recorded) = grant.recorded_claims() else { return Ok(()) };
+    claims::check_recorded(role, recorded).map_err(|refusal| {
+        AuthError::not_admitted(refusal.detail(), format!("its login role has been narrowed: {refusal}"))
+    })
+}
+
 fn admit(role_name: AuthName, role: JwtRole, subject: claims::Subject) -> Verified {
-    let claims::Subject { name, metadata, groups } = subject;
+    let claims::Subject { name, metadata, groups, recorded } = subject;
     Verified {
         role: role_name,
         alias: Alias { name: name.clone(), has_metadata: true, is_person: role.is_interactive },
@@ -150,6 +184,7 @@ fn admit(role_name: AuthName, role: JwtRole, subject: claims::Subject) -> Verifi
         metadata,
         groups: Some(groups),
         token: role.token,
+        claims: recorded,
         ..Verified::default()
     }
 }

@@ -13,7 +13,7 @@ use hyperion_vault_auth::{
     Verified, required,
 };
 use hyperion_vault_core::auth::{AuthName, ClusterSetting, KubernetesConfig, KubernetesRole};
-use hyperion_vault_core::service_token::TokenGrant;
+use hyperion_vault_core::service_token::{LoginClaims, TokenGrant};
 use hyperion_vault_engine::{CallOutcome, glob, secret_json};
 use jsonwebtoken::dangerous::insecure_decode_claims;
 use serde::{Deserialize, Serialize};
@@ -29,6 +29,10 @@ use crate::identity_provider::{IdentityProvider, JWT_BYTES_MAX, KubernetesApi, P
 const CONCURRENT_REVIEWS_MAX: usize = 32;
 /// The prefix of a service account's username.
 const ACCOUNT_PREFIX: &str = "system:serviceaccount:";
+/// Among a token's claims, the audiences that the API server has confirmed.
+const AUDIENCES_CLAIM: &str = "audiences";
+/// Among a token's claims, each `KEY=VALUE` of its namespace, if a selector has admitted that.
+const LABELS_CLAIM: &str = "labels";
 
 pub struct KubernetesMethod {
     provider: Arc<dyn IdentityProvider>,
@@ -77,12 +81,12 @@ impl Method for KubernetesMethod {
             let (role_name, role) =
                 host.role::<KubernetesRole>(&role)?.ok_or(AuthError::UnknownRole("invalid role name"))?;
             host.select_role(&role_name)?;
-            let user = self.review(host, &config, &role, &jwt).await?;
-            admit(role_name, role, &user)
+            let (user, claims) = self.review(host, &config, &role, &jwt).await?;
+            Ok(Verified { claims, ..admit(role_name, role, &user)? })
         })
     }
 
-    /// Requires that the role still names the service account. The labels of its namespace are not read again.
+    /// Requires that the role still admits the service account, with the audience and the labels that it had at the login.
     fn check_renewal<'a>(
         &'a self,
         _: &'a dyn Host,
@@ -92,7 +96,7 @@ impl Method for KubernetesMethod {
     ) -> BoxFuture<'a, Result<(), AuthError>> {
         Box::pin(async move {
             let ClusterSetting::KubernetesRole(role) = role else { return Err(AuthError::undeclared()) };
-            Account::of_token(grant).check(role).map(drop)
+            check_login(role, grant)
         })
     }
 
@@ -107,10 +111,31 @@ impl Method for KubernetesMethod {
             return Ok(None);
         };
         let account = Account::of_token(grant);
-        Ok((account.check(old).is_ok() && account.check(new).is_err()).then(|| {
+        Ok((check_login(old, grant).is_ok() && check_login(new, grant).is_err()).then(|| {
             format!("the role no longer admits the service account {}/{}", account.namespace, account.name)
         }))
     }
+}
+
+fn check_login(role: &KubernetesRole, grant: &TokenGrant) -> Result<(), AuthError> {
+    let selector = Account::of_token(grant).check(role)?;
+    let Some(recorded) = grant.recorded_claims() else { return Ok(()) };
+    let audiences = recorded.get(AUDIENCES_CLAIM).map(Vec::as_slice).unwrap_or_default();
+    if role.audience.as_ref().is_some_and(|audience| !audiences.contains(audience)) {
+        return Err(refused(
+            "service account audience not allowed",
+            "its login role now requires another audience",
+        ));
+    }
+    let Some(selector) = selector else { return Ok(()) };
+    let labels = recorded.get(LABELS_CLAIM).ok_or_else(wrong_namespace)?;
+    let pairs = labels.iter().filter_map(|label| label.split_once('='));
+    check_selector(selector, &pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect())
+}
+
+fn check_selector(selector: &str, labels: &selector::Labels) -> Result<(), AuthError> {
+    let selector = LabelSelector::parse(selector).map_err(AuthError::internal)?;
+    if selector.matches(labels) { Ok(()) } else { Err(wrong_namespace()) }
 }
 
 /// A service account.
@@ -259,14 +284,15 @@ impl KubernetesMethod {
         KubernetesMethod { provider, reviews: Semaphore::new(CONCURRENT_REVIEWS_MAX) }
     }
 
-    /// Verifies the token with the API server, checks a service account against the role, and returns the user.
+    /// Verifies the token with the API server, checks a service account against the role, and returns the user
+    /// with what a renewal needs.
     async fn review(
         &self,
         host: &dyn Host,
         config: &KubernetesConfig,
         role: &KubernetesRole,
         jwt: &str,
-    ) -> Result<User, AuthError> {
+    ) -> Result<(User, LoginClaims), AuthError> {
         let wrong =
             || refused("invalid service account token", "the token is invalid or has the wrong audience");
         // Input from a file or pipe often ends in a newline.
@@ -311,12 +337,16 @@ impl KubernetesMethod {
         if !authenticated || !audience_matches {
             return Err(wrong());
         }
+        let mut claims = LoginClaims::from([(AUDIENCES_CLAIM.to_owned(), audiences)]);
         if let Some(account) = Account::parse(&user.username)
             && let Some(selector) = account.check(role)?
         {
-            self.check_labels(api, account.namespace, selector).await?;
+            let labels = self.labels(api, account.namespace).await?;
+            check_selector(selector, &labels)?;
+            let pairs = labels.iter().map(|(key, value)| format!("{key}={value}"));
+            claims.insert(LABELS_CLAIM.to_owned(), pairs.collect());
         }
-        Ok(user)
+        Ok((user, claims))
     }
 
     fn reviewer_refused(&self, cause: &str, needed: &str) -> AuthError {
@@ -327,12 +357,7 @@ impl KubernetesMethod {
         AuthError::unavailable(message.clone(), message)
     }
 
-    async fn check_labels(
-        &self,
-        api: KubernetesApi<'_>,
-        namespace: &str,
-        selector: &str,
-    ) -> Result<(), AuthError> {
+    async fn labels(&self, api: KubernetesApi<'_>, namespace: &str) -> Result<selector::Labels, AuthError> {
         const FAILED: &str =
             "cannot read the labels of the namespace; the reviewer token needs permission to get namespaces";
         // The name becomes part of a URL.
@@ -349,8 +374,7 @@ impl KubernetesMethod {
         let Namespace { metadata } = serde_json::from_slice(&response).map_err(|_| {
             AuthError::unavailable("Kubernetes returned an invalid namespace", "malformed Namespace")
         })?;
-        let selector = LabelSelector::parse(selector).map_err(AuthError::internal)?;
-        if selector.matches(&metadata.labels) { Ok(()) } else { Err(wrong_namespace()) }
+        Ok(metadata.labels)
     }
 }
 

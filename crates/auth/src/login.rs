@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use hyperion_vault_core::auth::{AppRoleId, AuthName, GuardedBytes, TokenSettings};
 use hyperion_vault_core::identity::DirectoryAccount;
-use hyperion_vault_core::service_token::{Accessor, TokenMetadata};
+use hyperion_vault_core::service_token::{Accessor, LoginClaims, TokenMetadata};
 use hyperion_vault_engine::fields::Fields;
 use rustls::pki_types::CertificateDer;
 use zeroize::Zeroizing;
@@ -53,6 +53,8 @@ pub struct Verified {
     pub may_delegate: bool,
     /// The client's certificate chain in DER, if the token must record it for renewals.
     pub certificates: Option<Vec<GuardedBytes>>,
+    /// What [`Method::check_renewal`](crate::Method::check_renewal) needs to apply the role's conditions again.
+    pub claims: LoginClaims,
     /// A secret ID of which one use is spent in the same log entry.
     pub secret_id: Option<(AppRoleId, Accessor)>,
     /// Selects the entity in place of the alias name, if a directory has a permanent ID for the client.

@@ -5,11 +5,11 @@ use hyperion_vault_engine::Field;
 
 use crate::{AuthError, Verb, groups, inert, name, transition};
 
-/// Makes a write of a password a reset. Clients of the Vault API rewrite passwords, and expect nobody to be logged out.
+/// Overrides the rule that a different password ends the user's other logins, and that the same one ends none.
 pub const END_LOGINS: Field = Field::new(
     "end_logins",
     hyperion_vault_engine::FieldKind::Flag,
-    "Also revoke the tokens of the user's logins.",
+    "Whether to revoke the tokens of the user's logins. By default, a different password revokes all but the caller's.",
 )
 .api_only();
 

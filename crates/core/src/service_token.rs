@@ -22,7 +22,7 @@ use crate::name::RoleName;
 use crate::policy_name::PolicyNames;
 use crate::rotation::expired;
 use crate::short_text::{ShortText, ShortTextError};
-use crate::state::{EncodeError, encode_after, encoded_bytes};
+use crate::state::{EncodeError, WHOLE_ENVIRONMENTS_SINCE, encode_after, encoded_bytes};
 use crate::time::{Seconds, Timestamp};
 use crate::token::{TokenFingerprint, TokenRefusal, allows};
 use crate::token_limits::TokenLimits;
@@ -33,6 +33,12 @@ pub const RENEWAL_CHECKS_SINCE: u32 = 10;
 
 /// The feature level from which an admin can choose a token's ID.
 pub(crate) const CHOSEN_IDS_SINCE: u32 = 15;
+
+/// The feature level from which a token records how its login was admitted.
+pub const ADMISSIONS_SINCE: u32 = WHOLE_ENVIRONMENTS_SINCE;
+
+/// The values with which a client met the conditions of its login role, such as the claims of a JWT, by their names.
+pub type LoginClaims = BTreeMap<String, Vec<String>>;
 
 /// Identifies a token, secret ID or one-time response. It is not a credential and may be logged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
@@ -230,7 +236,7 @@ pub struct TokenGrant {
     /// `Some(true)` if clients of the Vault API see a batch token. It is stored, and ends, like any other.
     #[n(25)]
     pub batch: Option<bool>,
-    /// In the [sealed](crate::state::sealed) form, the ciphertext of the metadata, groups and certificates.
+    /// In the [sealed](crate::state::sealed) form, the ciphertext of the metadata, groups, certificates and claims.
     #[n(26)]
     pub sealed: Option<GuardedBytes>,
     /// The hash of an ID that an admin chose, which clients present as the token. `fingerprint` is still random, so a
@@ -243,6 +249,12 @@ pub struct TokenGrant {
     /// The accessor of the secret ID with which the client logged in. Earlier releases did not store it.
     #[n(29)]
     pub secret_id: Option<Accessor>,
+    /// Whether the login passed a second factor. Every login has it from feature level [`ADMISSIONS_SINCE`] on.
+    #[n(30)]
+    pub has_second_factor: Option<bool>,
+    /// See [`TokenGrant::recorded_claims`]. Never `Some` and empty.
+    #[n(31)]
+    pub claims: Option<LoginClaims>,
 }
 
 impl TokenGrant {
@@ -284,6 +296,8 @@ impl TokenGrant {
             batch: None,
             chosen_id: None,
             secret_id: None,
+            has_second_factor: None,
+            claims: None,
             certificates: None,
             sealed: None,
             entity: None,
@@ -298,6 +312,14 @@ impl TokenGrant {
     #[must_use]
     pub fn is_batch(&self) -> bool {
         self.batch == Some(true)
+    }
+
+    /// Returns what a renewal compares with the conditions of the login role, or `None` if the login is from an earlier
+    /// release, which recorded nothing.
+    #[must_use]
+    pub fn recorded_claims(&self) -> Option<&LoginClaims> {
+        static EMPTY: LoginClaims = LoginClaims::new();
+        self.has_second_factor.map(|_| self.claims.as_ref().unwrap_or(&EMPTY))
     }
 
     /// Returns the MAC input for the token.

@@ -118,7 +118,7 @@ impl Collector<'_> {
             .map(|entity| self.reader().for_token(Arc::unwrap_or_clone(entity), &grant).map(Arc::new))
             .transpose()?;
         let Some(held) = self.review.acls.held_by(&token, self.now, self.reader())? else { return Ok(None) };
-        let allowed_ips = grant.allowed_ips;
+        let allowed_ips = held.allowed_ips.or(grant.allowed_ips);
         let rights = Rights {
             roles: held.roles,
             policies: held.policies,

@@ -4,6 +4,7 @@
 //! hold those that their parent could still give them. Neither gains any. Nothing is stored, so no change can be missed,
 //! and undoing a change gives the rights back.
 
+use hyperion_vault_auth::token_input::is_within;
 use hyperion_vault_core::auth::{AuthMount, AuthName, ClusterSetting, SettingKind, TokenRole, TokenSettings};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Capability, canonical};
@@ -32,6 +33,8 @@ pub struct HeldRights {
     pub roles: Vec<RoleName>,
     /// Policies of which only the restrictions apply, such as those that the user got after the login.
     pub restricting: Vec<PolicyName>,
+    /// The networks to which the user or login role has been limited since the login. The token's own apply too.
+    pub allowed_ips: Option<Vec<String>>,
     /// Whether they are held only for a while, because the token has just restored a backup.
     pub is_provisional: bool,
 }
@@ -44,7 +47,10 @@ impl HeldRights {
     /// Whether the token is unaffected by any change since it was issued.
     #[must_use]
     pub fn are_as_issued(&self, grant: &TokenGrant) -> bool {
-        self.restricting.is_empty() && self.policies == grant.policies && self.roles == grant.roles
+        self.restricting.is_empty()
+            && self.allowed_ips.is_none()
+            && self.policies == grant.policies
+            && self.roles == grant.roles
     }
 
     /// Returns a copy of the token that lists only these rights. Its MAC does not match, so it must not be stored.
@@ -134,6 +140,7 @@ impl ServiceAcls {
             held.restrict_by(lost);
         }
         held.restrict_by(of_parent.restricting.iter().cloned());
+        held.allowed_ips.clone_from(&of_parent.allowed_ips);
         Ok(Some(held))
     }
 
@@ -241,6 +248,10 @@ fn held_by_login(login: &TokenGrant, reader: IdentityReader<'_>) -> Result<Optio
     }
     let path = &role_row.mount;
     let role = &role_row.setting;
+    let networks = role.token_settings().and_then(|token| token.allowed_ips.as_deref());
+    if login.allowed_ips.is_none() || !is_within(login.allowed_ips.as_deref(), networks) {
+        held.allowed_ips = networks.map(<[String]>::to_vec);
+    }
     let current = match known_rights(reader, (path, &mount), role, login) {
         // A login would exceed the limits on roles or policies.
         Err(AppError::Invalid(_)) => return Ok(None),

@@ -96,7 +96,8 @@ fn notices_a_role_that_may_admit_fewer_clients() {
     for (wide, narrow) in
         [(both, own.role()), (own.role(), named(&["a"])), (named(&["a", "b"]), named(&["a"]))]
     {
-        assert!(may_admit_fewer(&wide, &narrow) && !may_admit_fewer(&narrow, &wide));
+        let admits_fewer = |old, new| allows_fewer_names(old, new) || has_lost_certificate(old, new);
+        assert!(admits_fewer(&wide, &narrow) && !admits_fewer(&narrow, &wide));
     }
 }
 

@@ -1,4 +1,4 @@
-//! Checks for revocation when `disable_binding` lets a client renew its token without presenting a certificate.
+//! Checks the certificate of the login when `disable_binding` lets a client renew its token without presenting one.
 
 use hyperion_vault_auth::{AuthError, Host, PresentedCertificates};
 use hyperion_vault_core::auth::{CertificateConfig, CertificateRole, GuardedBytes};
@@ -6,6 +6,7 @@ use hyperion_vault_core::service_token::TokenGrant;
 use rustls::pki_types::CertificateDer;
 use x509_parser::num_bigint::BigUint;
 
+use super::names::CertificateNames;
 use super::revocation::Revocations;
 use super::{REVOKED, revoked_error, trusted_certificates, validate};
 
@@ -17,7 +18,8 @@ pub(super) fn recorded(
     config.disables_binding.then(|| presented.iter().map(|der| GuardedBytes::new(der.to_vec())).collect())
 }
 
-/// Only a revocation fails the check. The certificate may have expired, and the role may trust other CAs by now.
+/// Fails if the certificate is revoked, or the role no longer allows its names. It may have expired, and the role may trust
+/// other CAs by now.
 pub(super) async fn check(
     host: &dyn Host,
     role: &CertificateRole,
@@ -26,6 +28,11 @@ pub(super) async fn check(
     let chain = Vec::from_iter(
         grant.certificates.iter().flatten().map(|der| CertificateDer::from(der.as_bytes().to_vec())),
     );
+    let names = chain.first().and_then(|leaf| CertificateNames::read(leaf));
+    if let Some(field) = names.and_then(|names| names.unmet_constraint(role)) {
+        let reason = format!("the certificate of the login has no {field} that the role allows");
+        return Err(AuthError::not_admitted("client certificate name not allowed", reason));
+    }
     let trusted = trusted_certificates(role).unwrap_or_default();
     let all: Vec<&[u8]> = chain.iter().chain(&trusted).map(AsRef::as_ref).collect();
     let mut revoked = Revocations::load(host)?;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use hyperion_vault_core::auth::{ClusterSetting, JwtRole};
 use hyperion_vault_core::identity::Alias;
+use hyperion_vault_core::service_token::LoginClaims;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::glob;
 use serde_json::{Map, Value};
@@ -12,6 +13,11 @@ use super::role::requires_groups;
 
 /// Allowed clock skew between the issuer and the vault, unless the role sets one.
 const SKEW_DEFAULT: Seconds = Seconds::new(60);
+
+/// The most values of one bound claim that a token records.
+const RECORDED_VALUES_MAX: usize = 16;
+/// Tells GitLab's merge requests from its other jobs.
+const PIPELINE_SOURCE: &str = "pipeline_source";
 
 pub(super) type Claims = Map<String, Value>;
 
@@ -22,6 +28,7 @@ pub(super) struct Subject {
     pub metadata: Vec<(String, String)>,
     /// The values of the role's groups claim.
     pub groups: Vec<String>,
+    pub recorded: LoginClaims,
 }
 
 /// A failed claim check. Never includes claim values.
@@ -99,24 +106,11 @@ pub(super) fn validate(
     if issuer.is_some_and(|issuer| claims.get("iss").and_then(Value::as_str) != Some(issuer)) {
         return Err(ClaimRefusal::Issuer);
     }
-    let audiences = claims.get("aud").map(texts).unwrap_or_default();
-    match (audiences.is_empty(), role.bound_audiences.is_empty()) {
-        (true, true) => {}
-        (false, true) => return Err(ClaimRefusal::UnboundAudience),
-        _ if role.bound_audiences.iter().any(|bound| audiences.contains(bound)) => {}
-        _ => return Err(ClaimRefusal::Audience),
+    let values = |name: &str| find(claims, name).map(texts).unwrap_or_default();
+    if role.bound_audiences.is_empty() && !values("aud").is_empty() {
+        return Err(ClaimRefusal::UnboundAudience);
     }
-    if !admits_subject(role, claims.get("sub").and_then(Value::as_str), Case::Exact) {
-        return Err(ClaimRefusal::Subject);
-    }
-    for name in role.bound_claims.keys() {
-        if !admits_claim(role, name, &find(claims, name).map(texts).unwrap_or_default(), Case::Exact) {
-            return Err(ClaimRefusal::Bound(name.clone()));
-        }
-    }
-    if role.refuses_merge_requests() && is_of_merge_request(claims) {
-        return Err(ClaimRefusal::MergeRequest);
-    }
+    check_bindings(role, claims.get("sub").and_then(Value::as_str), values)?;
     let name = user(role, claims).ok_or_else(|| ClaimRefusal::User(role.user_claim.clone()))?;
     let metadata = role.claim_mappings.iter();
     let metadata = metadata.filter_map(|(claim, key)| Some((key.clone(), text(find(claims, claim)?)?)));
@@ -131,12 +125,52 @@ pub(super) fn validate(
             return Err(ClaimRefusal::GroupsMalformed(claim.clone()));
         }
     }
-    Ok(Subject { name, metadata: metadata.collect(), groups: groups.unwrap_or_default() })
+    let groups = groups.unwrap_or_default();
+    Ok(Subject { name, metadata: metadata.collect(), groups, recorded: recorded(role, values) })
 }
 
-fn is_of_merge_request(claims: &Claims) -> bool {
-    let source = claims.get("pipeline_source").and_then(Value::as_str);
-    matches!(source, Some("merge_request_event" | "external_pull_request_event"))
+/// Applies the role's bindings again, to what a login has recorded. A claim that was not bound then matches nothing.
+pub(super) fn check_recorded(role: &JwtRole, recorded: &LoginClaims) -> Result<(), ClaimRefusal> {
+    let subject = recorded.get("sub").and_then(|values| values.first());
+    check_bindings(role, subject.map(String::as_str), |name| recorded.get(name).cloned().unwrap_or_default())
+}
+
+fn check_bindings(
+    role: &JwtRole,
+    subject: Option<&str>,
+    values: impl Fn(&str) -> Vec<String>,
+) -> Result<(), ClaimRefusal> {
+    let bound = &role.bound_audiences;
+    if !bound.is_empty() && !values("aud").iter().any(|audience| bound.contains(audience)) {
+        return Err(ClaimRefusal::Audience);
+    }
+    if !admits_subject(role, subject, Case::Exact) {
+        return Err(ClaimRefusal::Subject);
+    }
+    for name in role.bound_claims.keys() {
+        if !admits_claim(role, name, &values(name), Case::Exact) {
+            return Err(ClaimRefusal::Bound(name.clone()));
+        }
+    }
+    let is_merge_request =
+        |source: &String| matches!(source.as_str(), "merge_request_event" | "external_pull_request_event");
+    if role.refuses_merge_requests() && values(PIPELINE_SOURCE).iter().any(is_merge_request) {
+        return Err(ClaimRefusal::MergeRequest);
+    }
+    Ok(())
+}
+
+/// Returns the values that [`check_bindings`] has accepted, and those of the claims that have fields of their own.
+fn recorded(role: &JwtRole, values: impl Fn(&str) -> Vec<String>) -> LoginClaims {
+    let mut recorded = LoginClaims::new();
+    for name in role.bound_claims.keys() {
+        let matching =
+            values(name).into_iter().filter(|value| admits_claim(role, name, &[value], Case::Exact));
+        recorded.insert(name.clone(), matching.take(RECORDED_VALUES_MAX).collect());
+    }
+    recorded.extend(["aud", "sub", PIPELINE_SOURCE].map(|name| (name.to_owned(), values(name))));
+    recorded.retain(|_, values| !values.is_empty());
+    recorded
 }
 
 /// Returns the value of the role's user claim.

@@ -5,10 +5,12 @@ use hyperion_vault_auth::token_fields::{self, TokenFields};
 use hyperion_vault_auth::{
     AuthError, Method, Request, Response, TokenSettingsInput, invalid, invitation, required,
 };
-use hyperion_vault_core::auth::User;
+use hyperion_vault_core::auth::{GuardedBytes, User};
 use hyperion_vault_engine::{Inputs, WriteOnly, inputs};
 use serde::Serialize;
 use zeroize::Zeroizing;
+
+use super::UserPassMethod;
 
 inputs! {
     pub(super) struct UserFields {
@@ -26,7 +28,10 @@ struct UserResponse {
     invited: bool,
 }
 
-pub(super) async fn manage(method: &dyn Method, request: &mut Request<'_>) -> Result<Response, AuthError> {
+pub(super) async fn manage(
+    method: &UserPassMethod,
+    request: &mut Request<'_>,
+) -> Result<Response, AuthError> {
     match (request.route.verb, request.route.pattern) {
         (Read, "users/{}") => request.read(|user: User| UserResponse {
             token: TokenFields::new(&user.token),
@@ -40,25 +45,57 @@ pub(super) async fn manage(method: &dyn Method, request: &mut Request<'_>) -> Re
 }
 
 /// A new user requires a password.
-async fn write_user(method: &dyn Method, request: &mut Request<'_>) -> Result<Response, AuthError> {
+async fn write_user(method: &UserPassMethod, request: &mut Request<'_>) -> Result<Response, AuthError> {
     let WriteOnly(password) = UserFields::default().updated(request.fields)?.password;
     let token = token_fields::read(request.fields)?;
-    let hash = match password.is_empty() {
-        false => Some(method.hash_password(request.host, password).await?),
+    let password = match password.is_empty() {
+        false => Some(WrittenPassword::hash(method, request, password).await?),
         true => None,
     };
     let change = |old: Option<User>| {
         let (old_hash, old_token) = old.map(|old| (old.password_hash, old.token)).unzip();
-        let password_hash = hash.clone().or(old_hash).ok_or_else(|| invalid("password", "is missing"))?;
+        let written = password.as_ref().map(|password| password.replacing(old_hash.as_ref()));
+        let password_hash = written.or(old_hash).ok_or_else(|| invalid("password", "is missing"))?;
         Ok(User { password_hash, fallback: None, token: token.apply(old_token.unwrap_or_default())? })
     };
     request.change(change).await
 }
 
-async fn set_password(method: &dyn Method, request: &mut Request<'_>) -> Result<Response, AuthError> {
+async fn set_password(method: &UserPassMethod, request: &mut Request<'_>) -> Result<Response, AuthError> {
     let password = Zeroizing::new(required(request.fields.text("password")?, "password")?);
-    let hash = method.hash_password(request.host, password).await?;
-    request.change(|old| Ok(User { password_hash: hash.clone(), ..existing(old)? })).await
+    let password = WrittenPassword::hash(method, request, password).await?;
+    let change = |old| {
+        let old = existing(old)?;
+        Ok(User { password_hash: password.replacing(Some(&old.password_hash)), ..old })
+    };
+    request.change(change).await
+}
+
+/// A repeated password keeps its stored hash, because the host ends the user's logins when the hash changes.
+struct WrittenPassword {
+    fresh: GuardedBytes,
+    /// The stored hash, if it is of the same password.
+    stored: Option<GuardedBytes>,
+}
+
+impl WrittenPassword {
+    async fn hash(
+        method: &UserPassMethod,
+        request: &mut Request<'_>,
+        password: Zeroizing<String>,
+    ) -> Result<WrittenPassword, AuthError> {
+        let fresh = method.hash_password(request.host, password.clone()).await?;
+        let user = request.stored::<User>()?.filter(|user| !invitation::is_pending(user));
+        let mut stored = user.map(|user| user.password_hash);
+        if stored.is_some() && !method.passwords.verify(password, stored.clone()).await? {
+            stored = None;
+        }
+        Ok(WrittenPassword { fresh, stored })
+    }
+
+    fn replacing(&self, old: Option<&GuardedBytes>) -> GuardedBytes {
+        old.filter(|old| self.stored.as_ref() == Some(*old)).unwrap_or(&self.fresh).clone()
+    }
 }
 
 async fn set_policies(request: &mut Request<'_>) -> Result<Response, AuthError> {

@@ -183,7 +183,7 @@ impl ServiceAcls {
         view: &View,
         grants: &GrantVerifier,
     ) -> Result<Option<Arc<Acl>>, AppError> {
-        let HeldRights { policies, roles, restricting, is_provisional: _ } = held;
+        let HeldRights { policies, roles, restricting, allowed_ips: _, is_provisional: _ } = held;
         let names =
             |roles: &[RoleName]| Names { previews: previews.clone(), ..Names::new(policies, roles, entity) };
         let lasting = self.filled(names(roles), restricting, entity, view, grants)?;

@@ -6,6 +6,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use hyperion_vault_auth::token_input::allows;
 use hyperion_vault_core::identity::TemporaryGrant;
 use hyperion_vault_core::lockout::client_network;
 use hyperion_vault_core::mount::Mount;
@@ -18,7 +19,7 @@ use hyperion_vault_core::state::{
     Authenticated, Bearer, BearerRefusal, StateFault, authenticate, login_sources_valid, owners,
 };
 use hyperion_vault_core::time::Timestamp;
-use hyperion_vault_core::token::TokenFingerprint;
+use hyperion_vault_core::token::{TokenFingerprint, TokenRefusal};
 
 use super::{
     Authenticator, BOOTSTRAP_TOKEN_BYTES_MAX, PresentedToken, REVOKED_OR_EXPIRED, TokenError, entities,
@@ -49,6 +50,8 @@ pub(super) struct Verified {
     is_provisional: bool,
     /// The grants that are part of the principal's ACL.
     temporary: Vec<TemporaryGrant>,
+    /// See [`HeldRights::allowed_ips`](crate::access::held_rights::HeldRights::allowed_ips).
+    allowed_ips: Option<Vec<String>>,
 }
 
 /// The circumstances in which a token is presented.
@@ -62,6 +65,7 @@ struct Attempt {
 impl Verified {
     fn admits(&self, Attempt { client, now, .. }: Attempt, replica: &Replica) -> bool {
         self.found.chain().all(|bearer| bearer.admits(client, now).is_ok())
+            && allows(self.allowed_ips.as_deref(), client)
             && self
                 .temporary
                 .iter()
@@ -189,7 +193,14 @@ impl Authenticator {
         };
         let found = Authenticated { bearer: Bearer::Named(Box::new(token)), ancestors: Vec::new() };
         let memory_owner = MemoryOwner::of(&owners::for_creator(&**view, &found.bearer)?);
-        Ok(Verified { principal, found, memory_owner, is_provisional: false, temporary: Vec::new() })
+        Ok(Verified {
+            principal,
+            found,
+            memory_owner,
+            is_provisional: false,
+            temporary: Vec::new(),
+            allowed_ips: None,
+        })
     }
 
     /// Returns `None` if no service token has this fingerprint.
@@ -241,6 +252,9 @@ impl Authenticator {
         let lacks_project = previews.is_none();
         let held = self.service_acls.held_by(token, now, IdentityReader::new(view, &self.grants))?;
         let held = held.ok_or(TokenError::Refused("rights of the login cannot be determined"))?;
+        if !allows(held.allowed_ips.as_deref(), client) {
+            return Err(TokenRefusal::Address.into());
+        }
         let (previews, preview_role) = previews.unwrap_or_default();
         let acl =
             self.service_acls.of_held(&held, &previews, &temporary, resolved.as_ref(), view, &self.grants)?;
@@ -253,7 +267,14 @@ impl Authenticator {
             || held.is_provisional
             || (grant.entity.is_some() && resolved.is_none());
         let memory_owner = MemoryOwner::of(&owners::for_creator(&**view, &found.bearer)?);
-        Ok(Some(Verified { principal, found, memory_owner, is_provisional, temporary }))
+        Ok(Some(Verified {
+            principal,
+            found,
+            memory_owner,
+            is_provisional,
+            temporary,
+            allowed_ips: held.allowed_ips,
+        }))
     }
 
     /// Returns the roles that say what a token is for. Those of a person's login only say what the person may do, and so do

@@ -12,7 +12,7 @@ use hyperion_vault_core::auth::{AuthMount, AuthName, TokenSettings};
 use hyperion_vault_core::identity::{CallerEntity, IdentityConflict};
 use hyperion_vault_core::limits::TOKEN_TEXT_BYTES_MAX;
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
-use hyperion_vault_core::service_token::{Accessor, TokenGrant, TokenMetadata, TokenText};
+use hyperion_vault_core::service_token::{ADMISSIONS_SINCE, Accessor, TokenGrant, TokenMetadata, TokenText};
 use hyperion_vault_core::state::command::{IssueServiceToken, LoginWithSecretId, TokenCharge};
 use hyperion_vault_core::state::{Command, Effect, Refusal, owners};
 use hyperion_vault_core::time::{Seconds, Timestamp};
@@ -48,6 +48,12 @@ pub(super) struct Memberships {
     pub unmapped: Option<Vec<AuthName>>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SecondFactor {
+    NotRequired,
+    Passed,
+}
+
 impl Logins {
     /// Issues a token, unless the login needs a second factor.
     pub(super) async fn issue(
@@ -60,7 +66,7 @@ impl Logins {
         check_address(&verified, origin.client)?;
         let linked = self.ask_at_login(mounted, &verified).await?;
         self.enforce_mfa(mounted, origin, (&verified, &linked.joined), audit).await?;
-        self.issue_token(mounted, origin, verified, linked.answers, audit).await
+        self.issue_token(mounted, origin, verified, linked.answers, SecondFactor::NotRequired, audit).await
     }
 
     /// Issues a token atomically. The caller has checked the address and any second factor.
@@ -70,6 +76,7 @@ impl Logins {
         mut origin: Origin<'_>,
         mut verified: Verified,
         answers: Vec<DirectoryAnswer>,
+        second_factor: SecondFactor,
         audit: &mut AuditContext,
     ) -> Result<IssuedServiceToken, LoginError> {
         let has_floor = self.replica.has_floor()?;
@@ -94,7 +101,11 @@ impl Logins {
             TokenType::Batch | TokenType::Service => grant,
         };
         let secret_id = verified.secret_id.map(|(_, accessor)| accessor).filter(|_| has_floor);
-        let grant = TokenGrant { secret_id, ..grant };
+        let mut grant = TokenGrant { secret_id, ..grant };
+        if self.replica.has_level(ADMISSIONS_SINCE)? {
+            grant.has_second_factor = Some(second_factor == SecondFactor::Passed);
+            grant.claims = Some(std::mem::take(&mut verified.claims)).filter(|claims| !claims.is_empty());
+        }
         // Audit the identity with the accessor, which links this login to the token's later requests.
         audit.actor(grant.identity.as_str());
         audit.set_name(&accessor.to_string());

@@ -6,6 +6,7 @@ use hyperion_vault_auth::{AuthError, END_LOGINS, Method, Purpose, Request, Respo
 use hyperion_vault_core::auth::{AuthName, JwtRole, SettingKind};
 use hyperion_vault_core::policy::canonical;
 use hyperion_vault_core::policy::{Acl, Capability, Principal, Requirement, call};
+use hyperion_vault_core::state::token_index::TokenProfile;
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::nulls;
 use serde_json::Value;
@@ -14,6 +15,7 @@ use zeroize::Zeroizing;
 use super::host::MountHost;
 use super::target::RouteTarget;
 use super::{Logins, MountedAuthMethod};
+use crate::access::leftovers::Leftovers;
 use crate::error::AppError;
 use crate::limits::rate_limits::meter;
 use crate::ports::View;
@@ -80,6 +82,7 @@ impl Logins {
             (Purpose::Setting(_) | Purpose::Transition, Verb::Delete) => {
                 meter::charge_path(|| permit.path())?;
                 self.delete_row(route.purpose, (mount, kind, name), entry.caller, audit).await?;
+                self.end_lost_leases((mount, kind, name), &former, audit).await;
                 self.warn_of_renewals(entry.mounted, (kind, name), &former).await;
                 return Ok((Response::Empty, Vec::new()));
             }
@@ -102,18 +105,18 @@ impl Logins {
         others.retain(|field| field.name != JwtRole::MERGE_REQUESTS_FIELD);
         self.replica.require_field_levels(&others, fields).await?;
         let has_flag = declared.iter().any(|field| field.name == END_LOGINS.name);
-        let ends_logins = (kind, verb) == (SettingKind::User, Verb::Write)
-            && (mode == Mode::Form
-                || (has_flag && fields.flag(END_LOGINS.name).map_err(AuthError::from)? == Some(true)));
+        let ends_logins =
+            if has_flag { fields.flag(END_LOGINS.name).map_err(AuthError::from)? } else { None };
         let key = (mount, kind, name);
         let mut target =
             RouteTarget { logins: self, permit, route, declared, key, fields, mode, audit, warnings };
         let response = self.run_route((method, entry.mounted), &mut target).await?;
         let RouteTarget { warnings, .. } = target;
-        if ends_logins && self.has_new_password(mount, name, &former)? {
-            Box::pin(self.end_logins(mount, name, None, audit)).await?;
+        if (kind, verb) == (SettingKind::User, Verb::Write) && fields.raw("password").is_some() {
+            Box::pin(self.end_logins_after_write(entry, name, ends_logins, &former, audit)).await?;
         }
         if verb != Verb::Read && matches!(route.purpose, Purpose::Setting(_)) {
+            self.end_lost_leases(key, &former, audit).await;
             self.warn_of_renewals(entry.mounted, (kind, name), &former).await;
         }
         Ok((response, warnings))
@@ -163,6 +166,21 @@ impl Logins {
                 .for_each(request::notify);
         }
         Ok(response)
+    }
+
+    /// If the row is one person's, ends their leases that needed a right which its change has taken away.
+    async fn end_lost_leases(
+        &self,
+        (mount, kind, name): (&AuthName, SettingKind, &AuthName),
+        former: &View,
+        audit: &AuditContext,
+    ) {
+        if matches!(kind, SettingKind::User | SettingKind::UserMapping) {
+            let login = format!("{mount}/{name}");
+            let is_named = move |token: &TokenProfile| token.identity.as_str().eq_ignore_ascii_case(&login);
+            let leftovers = Leftovers { replica: &self.replica, grants: &self.grants };
+            Box::pin(leftovers.end_lost(former, is_named, audit)).await;
+        }
     }
 
     /// Tells the caller if a write has stopped renewals.

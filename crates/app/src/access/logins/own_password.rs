@@ -48,7 +48,7 @@ impl Logins {
         Ok(user.map(|(_, name)| (mounted, name)))
     }
 
-    fn oldest_ancestor(&self, caller: &Principal) -> Result<Option<TokenGrant>, AppError> {
+    pub(super) fn oldest_ancestor(&self, caller: &Principal) -> Result<Option<TokenGrant>, AppError> {
         let view = self.replica.view();
         let Some(token) = service_tokens::by_fingerprint(&*view, &caller.fingerprint)? else {
             return Ok(None);

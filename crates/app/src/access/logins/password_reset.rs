@@ -12,12 +12,31 @@ use hyperion_vault_core::state::table::cluster_settings;
 use hyperion_vault_core::state::token_index::TokenProfile;
 
 use super::issue::truncate_text;
+use super::manage::Entry;
 use super::{Logins, MountedAuthMethod};
 use crate::access::token_selection::TokenSelection;
 use crate::error::AppError;
 use crate::ports::View;
 
 impl Logins {
+    /// Ends the user's logins, except the caller's, if a write has changed the password since `before`. `requested` is the
+    /// field `end_logins`, with which the caller ends all of them or none.
+    pub(super) async fn end_logins_after_write(
+        &self,
+        Entry { mounted, caller, .. }: Entry<'_>,
+        name: &AuthName,
+        requested: Option<bool>,
+        before: &View,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        let kept = match requested {
+            Some(true) => None,
+            None if self.has_new_password(mounted.name(), name, before)? => self.oldest_ancestor(caller)?,
+            Some(false) | None => return Ok(()),
+        };
+        self.end_logins(mounted.name(), name, kept.map(|login| login.accessor), audit).await
+    }
+
     /// Revokes the user's logins except `kept`, with their children, sessions, leases and shares.
     pub(super) async fn end_logins(
         &self,
@@ -66,12 +85,7 @@ impl Logins {
     }
 
     /// Returns false if the user did not exist `before`.
-    pub(super) fn has_new_password(
-        &self,
-        mount: &AuthName,
-        name: &AuthName,
-        before: &View,
-    ) -> Result<bool, AppError> {
+    fn has_new_password(&self, mount: &AuthName, name: &AuthName, before: &View) -> Result<bool, AppError> {
         let Some(old) = user_in(before, mount, name)? else { return Ok(false) };
         let new = user_in(&self.replica.view(), mount, name)?;
         Ok(new.is_none_or(|new| new.password_hash != old.password_hash))

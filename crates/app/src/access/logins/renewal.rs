@@ -31,7 +31,7 @@ impl Logins {
     ///
     /// # Errors
     /// [`AppError::Invalid`] if the token would keep a role or policy that a login no longer gives, or escape a new
-    /// restriction.
+    /// restriction, condition or second factor.
     pub(crate) async fn current_login_source(
         &self,
         grant: &TokenGrant,
@@ -67,6 +67,10 @@ impl Logins {
             return Err(renewal_refused("the groups of the latest sign-on give other rights; log in again"));
         }
         Box::pin(self.update_groups(&mounted, verified.as_ref(), grant, audit)).await?;
+        // A group that the directory has just reported may be what requires one.
+        if self.lacks_second_factor(&mounted, grant)? {
+            return Err(renewal_refused("its login now requires a second factor; log in again"));
+        }
         let increment_max = verified.as_ref().and_then(|verified| increment_max(&verified.token, &mount));
         let token = verified.map(|verified| verified.token).or_else(|| source.token_settings().cloned());
         let token = with_default_max(token.ok_or_else(gone)?, &mount, source.is_for_people());

@@ -119,7 +119,7 @@ impl Logins {
 /// A project's owners choose whom their login role admits. The client's own name could select an entity or groups with
 /// other rights, and the login would overwrite what they record.
 fn with_own_entity(verified: Verified) -> Verified {
-    let Verified { role, subject, display_name, metadata, token, .. } = verified;
+    let Verified { role, subject, display_name, metadata, token, claims, .. } = verified;
     Verified {
         alias: Alias { name: format!("project-login:{role}"), has_metadata: false, is_person: false },
         subject: format!("{role}:{subject}"),
@@ -127,6 +127,7 @@ fn with_own_entity(verified: Verified) -> Verified {
         display_name,
         metadata,
         token,
+        claims,
         ..Verified::default()
     }
 }

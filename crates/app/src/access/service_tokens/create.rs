@@ -317,6 +317,10 @@ pub(crate) fn signed_issue(
         grant.certificates = None;
         grant.unmapped_groups = None;
     }
+    // Without its claims, the token works until it expires.
+    if grant.claims.is_some() && grant.is_too_large() {
+        grant.claims = None;
+    }
     Ok(IssueServiceToken {
         mac: grants.mac(&grant.mac_input()?)?,
         grant,

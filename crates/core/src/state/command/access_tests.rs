@@ -223,6 +223,8 @@ fn grant(accessor: Accessor) -> TokenGrant {
         batch: None,
         chosen_id: None,
         secret_id: None,
+        has_second_factor: None,
+        claims: None,
         certificates: None,
         sealed: None,
         entity: None,

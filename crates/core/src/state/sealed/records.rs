@@ -8,7 +8,7 @@ use crate::auth::{AuthName, ClusterSetting, GuardedBytes, SealedSetting, SecretI
 use crate::identity::{AccountId, Alias, AliasName, DirectoryAccount, Identity, TemporaryGrant};
 use crate::policy_name::PolicyName;
 use crate::secret::{Secret, SecretId};
-use crate::service_token::{TokenGrant, TokenMetadata};
+use crate::service_token::{LoginClaims, TokenGrant, TokenMetadata};
 use crate::state::content::ContentRecord;
 use crate::state::table::cluster_settings::StoredSetting;
 use crate::state::table::policies::StoredPolicy;
@@ -143,16 +143,18 @@ impl TokenGrant {
             || self.groups.is_some()
             || self.unmapped_groups.is_some()
             || self.certificates.is_some()
+            || self.claims.is_some()
     }
 }
 
-/// The metadata, mapped groups, other groups and certificates.
+/// The metadata, mapped groups, other groups, certificates and claims. A trailing `None` is not encoded.
 #[derive(Encode, Decode)]
 struct TokenFields(
     #[n(0)] TokenMetadata,
     #[n(1)] Option<Vec<AuthName>>,
     #[n(2)] Option<Vec<AuthName>>,
     #[n(3)] Option<Vec<GuardedBytes>>,
+    #[n(4)] Option<LoginClaims>,
 );
 
 impl Sealable for TokenGrant {
@@ -164,11 +166,12 @@ impl Sealable for TokenGrant {
                 self.groups.take(),
                 self.unmapped_groups.take(),
                 self.certificates.take(),
+                self.claims.take(),
             );
             let context = Domain::Token.with(&[self.accessor.as_bytes()]);
             self.sealed = Some(match &fields {
                 // Older nodes expect exactly three items.
-                TokenFields(metadata, mapped, others, None) => {
+                TokenFields(metadata, mapped, others, None, None) => {
                     encrypt(keys, &context, &(metadata, mapped, others))?
                 }
                 _ => encrypt(keys, &context, &fields)?,
@@ -182,7 +185,8 @@ impl Sealable for TokenGrant {
             && let Some(fields) =
                 take(keys, &Domain::Token.with(&[self.accessor.as_bytes()]), &mut self.sealed)
         {
-            TokenFields(self.metadata, self.groups, self.unmapped_groups, self.certificates) = fields;
+            TokenFields(self.metadata, self.groups, self.unmapped_groups, self.certificates, self.claims) =
+                fields;
         }
     }
 

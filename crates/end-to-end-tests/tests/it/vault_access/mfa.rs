@@ -271,7 +271,8 @@ async fn a_help_desk_resets_no_admin_and_reports_name_its_work() {
     let named = expect(issue.json(&json!({"name": "hers", "role": "admin"})), 201).await;
     office.manage(&desk, "destroy", &eve, 204).await;
     office.manage(named["token"].as_str().unwrap(), "generate", &eve, 200).await;
-    let report = api.0.expect(Method::POST, "/v1/admin/people/offboard", json!({"name": "ada"}), 200).await;
+    let request = json!({"name": "ada", "keep": ["token:hers"]});
+    let report = api.0.expect(Method::POST, "/v1/admin/people/offboard", request, 200).await;
     assert_says(&report, &format!("mfa:{}", eve["entity_id"].as_str().unwrap()));
     assert_says(&report, &format!("mfa:{}", bob["entity_id"].as_str().unwrap()));
 }
@@ -409,4 +410,23 @@ async fn a_deleted_alias_can_be_created_again() {
             office.reset(user).await;
         }
     }
+}
+
+/// Regression test: a login from before the enforcement renewed until its maximum TTL.
+#[tokio::test]
+async fn only_a_login_that_passed_a_factor_renews_while_one_is_required() {
+    let office = Office::start().await;
+    let api = &office.0;
+    let (_, ada) = office.enroll("ada").await;
+    api.set(RULE, json!({"auth_method_types": "approle"})).await;
+    let bob = office.begin("bob").await["auth"].take();
+    api.post(token(&bob), "auth/token/renew-self", json!({}), 200).await;
+
+    api.set(RULE, json!({"auth_method_types": "userpass"})).await;
+    api.post(token(&ada), "auth/token/renew-self", json!({}), 200).await;
+    assert_says(
+        &api.post(token(&bob), "auth/token/renew-self", json!({}), 400).await,
+        "requires a second factor",
+    );
+    api.send(token(&bob), "GET", "auth/token/lookup-self", Value::Null, 200).await;
 }

@@ -4,6 +4,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{Api, token};
+use crate::jwt_issuer::JwtIssuer;
 use crate::vault::{ADMIN, expect};
 
 /// Renews in all three ways, and returns the last TTL.
@@ -123,4 +124,59 @@ async fn a_token_renews_with_its_own_rights_unless_it_would_escape_a_restriction
     let write = api.0.admin(Method::POST, "/v1/auth/approle/role/shop/policies");
     let written = expect(write.json(&json!({"token_policies": "other"})), 200).await;
     assert!(written["warnings"].to_string().contains("no longer gives the policy shop"), "{written}");
+}
+
+/// Regression test: it renewed until its maximum TTL.
+#[tokio::test]
+async fn a_jwt_login_renews_only_while_its_role_admits_its_claims() {
+    const ROLE: &str = "auth/jwt/role/ci";
+    let api = Api::start().await;
+    let issuer = JwtIssuer::generate();
+    api.set("sys/auth/jwt", json!({"type": "jwt"})).await;
+    api.set("auth/jwt/config", json!({"jwt_validation_pubkeys": [issuer.public_key_pem()]})).await;
+    let role = json!({
+        "role_type": "jwt", "user_claim": "sub", "bound_audiences": "vault", "bound_subject": "",
+        "bound_claims": {"repo": "org/app"}, "bound_claims_type": "string",
+    });
+    api.set(ROLE, role.clone()).await;
+    let jwt = issuer.sign(json!({"sub": "job", "aud": "vault", "repo": "org/app", "ref": "dev"}));
+    let auth = api.auth("auth/jwt/login", json!({"role": "ci", "jwt": jwt})).await;
+    for harmless in [
+        role.clone(),
+        json!({"bound_claims": {"repo": ["org/other", "org/app"]}, "bound_audiences": "other,vault"}),
+        json!({"bound_claims": {"repo": "org/*"}, "bound_claims_type": "glob", "bound_subject": "job"}),
+    ] {
+        assert!(!notices(&api, ROLE, harmless).await.contains("stops the renewal"));
+        renew(&api, &auth, 200).await;
+    }
+    for (narrower, reason) in [
+        (json!({"bound_claims": {"repo": "org/other"}}), "bound_claims"),
+        (json!({"bound_claims": {"repo": "org/app", "ref": "main"}}), "bound_claims"),
+        (json!({"bound_subject": "another"}), "bound_subject"),
+        (json!({"bound_audiences": "other"}), "bound_audiences"),
+    ] {
+        stop_renewals(&api, ROLE, narrower, reason).await;
+        renew(&api, &auth, 400).await;
+        api.send(token(&auth), "GET", "auth/token/lookup-self", Value::Null, 200).await;
+        api.set(ROLE, role.clone()).await;
+        renew(&api, &auth, 200).await;
+    }
+}
+
+#[tokio::test]
+async fn an_approle_login_does_not_renew_after_a_condition_that_it_did_not_meet() {
+    const ROLE: &str = "auth/approle/role/shop";
+    let api = Api::start().await;
+    let role = json!({"role_id": "shop", "bind_secret_id": false, "secret_id_bound_cidrs": "127.0.0.0/8"});
+    api.set(ROLE, role.clone()).await;
+    let auth = api.auth("auth/approle/login", json!({"role_id": "shop"})).await;
+    for (narrower, reason) in [
+        (json!({"bind_secret_id": true}), "requires a secret ID"),
+        (json!({"secret_id_bound_cidrs": "192.0.2.0/24"}), "secret_id_bound_cidrs"),
+    ] {
+        stop_renewals(&api, ROLE, narrower, reason).await;
+        renew(&api, &auth, 400).await;
+        api.set(ROLE, role.clone()).await;
+        renew(&api, &auth, 200).await;
+    }
 }

@@ -11,10 +11,11 @@ use hyperion_vault_audit::{Action, AuditContext};
 use hyperion_vault_auth::{Alias, Verified};
 use hyperion_vault_core::auth::{AuthName, GuardedBytes};
 use hyperion_vault_core::grant::GrantMac;
-use hyperion_vault_core::identity::{CallerEntity, DirectoryAccount, Identity, IdentityId};
+use hyperion_vault_core::identity::{CallerEntity, DirectoryAccount, Identity, IdentityId, IdentityKind};
 use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_core::service_token::{Accessor, TokenMetadata};
+use hyperion_vault_core::service_token::{Accessor, LoginClaims, TokenGrant, TokenMetadata};
 use hyperion_vault_core::state::table::cluster_settings;
+use hyperion_vault_core::state::table::identities::UniqueKey;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::Plaintext;
 use minicbor::{Decode, Encode};
@@ -85,6 +86,8 @@ pub(super) struct PendingLogin {
     /// The groups that the client's other directories have newly reported.
     #[n(12)]
     joined: Option<Vec<IdentityId>>,
+    #[n(13)]
+    claims: Option<LoginClaims>,
 }
 
 /// A pending login that is still valid.
@@ -174,6 +177,31 @@ impl Logins {
         Err(LoginError::NeedsSecondFactor(challenge))
     }
 
+    /// Whether an enforcement applies to a running login that passed no second factor.
+    pub(in crate::access::logins) fn lacks_second_factor(
+        &self,
+        mounted: &MountedAuthMethod,
+        login: &TokenGrant,
+    ) -> Result<bool, AppError> {
+        let config = self.mfa_config()?;
+        if login.has_second_factor == Some(true) || !config.may_cover(mounted.mount()) {
+            return Ok(false);
+        }
+        let view = self.replica.view();
+        let reader = IdentityReader::caching(&view, &self.grants);
+        let found =
+            login.entity.map(|id| reader.find(IdentityKind::Entity, UniqueKey::Id(id))).transpose()?;
+        let Some(stored) = found.flatten() else {
+            return Ok(!config.applying(mounted.mount(), None).is_empty());
+        };
+        let constraints = config.constraints(mounted.mount(), &stored.identity, &reader)?;
+        // A login from an earlier release may have passed a factor, but only one that is enrolled.
+        let factors = Factors::of(&stored.identity)?;
+        let may_have_passed =
+            login.has_second_factor.is_none() && constraints.values().any(|any| factors.has_any(any));
+        Ok(!constraints.is_empty() && !may_have_passed)
+    }
+
     /// Whether a login with this alias has to present a factor that is already enrolled.
     pub(in crate::access::logins) fn has_enforced_factor(
         &self,
@@ -222,6 +250,7 @@ impl Logins {
             user_mapping: verified.user_mapping.clone(),
             certificates: verified.certificates.clone(),
             joined: (!joined.is_empty()).then(|| joined.to_vec()),
+            claims: (!verified.claims.is_empty()).then(|| verified.claims.clone()),
         };
         let plaintext = Plaintext::from(minicbor::to_vec(&pending).map_err(AppError::internal)?);
         let sealed = self.grants.derive_code(KEY_CONTEXT)?.seal(self.random(), &plaintext);
@@ -331,6 +360,7 @@ fn encode_verified(verified: &Verified) -> Result<GuardedBytes, AppError> {
         account: _,
         user_mapping: _,
         certificates: _,
+        claims: _,
         other_names: _,
         unverified_address: _,
         has_partial_groups: _,
@@ -358,6 +388,7 @@ fn decode_verified(pending: &PendingLogin) -> Option<Verified> {
         account: pending.account.clone(),
         user_mapping: pending.user_mapping.clone(),
         certificates: pending.certificates.clone(),
+        claims: pending.claims.clone().unwrap_or_default(),
         ..Verified::default()
     })
 }

@@ -17,7 +17,7 @@ use super::factors::{Accepted, Factor, Rejected, Verdict};
 use super::key::Match;
 use super::{Factors, TotpMethod};
 use crate::access::logins::accounts::metadata_of;
-use crate::access::logins::issue::{check_address, login_alias};
+use crate::access::logins::issue::{SecondFactor, check_address, login_alias};
 use crate::access::logins::{LoginError, Logins, Origin};
 use crate::access::service_tokens::IssuedServiceToken;
 use crate::error::AppError;
@@ -70,7 +70,8 @@ impl Logins {
         });
         let origin = Origin { path: &pending.path, client, session_max };
         let user = verified.role.clone();
-        let mut issued = self.issue_token(&mounted, origin, verified, answers, audit).await?;
+        let mut issued =
+            self.issue_token(&mounted, origin, verified, answers, SecondFactor::Passed, audit).await?;
         self.refuse_former_password(mounted.name(), &user, Some(&before))?;
         if let Accepted::RecoveryCode { left } = accepted {
             issued

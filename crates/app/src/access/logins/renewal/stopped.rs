@@ -31,11 +31,9 @@ impl Logins {
         let has_same_rights = rights_in(old.clone()) == rights_in(new.clone());
         let method = self.implementation(mounted.method()).ok()?;
         let host = MountHost::new(self, mounted.name());
-        // Only some methods compare a token with the bindings of its role.
-        let may_be_bound = matches!(
-            kind,
-            SettingKind::KubernetesRole | SettingKind::CertificateRole | SettingKind::MethodRole
-        );
+        // A renewal compares a token with the bindings of its login role.
+        let may_be_bound =
+            mounted.method().role_kind().is_some_and(|(own, _)| own == kind && own != SettingKind::User);
         if has_same_rights && !may_be_bound {
             return None;
         }

@@ -8,7 +8,7 @@ use crate::identity::{
 };
 use crate::limits::TOKEN_ROLES_MAX;
 use crate::policy::Rule;
-use crate::service_token::{CHOSEN_IDS_SINCE, TokenGrant};
+use crate::service_token::{ADMISSIONS_SINCE, CHOSEN_IDS_SINCE, TokenGrant};
 use crate::state::WHOLE_ENVIRONMENTS_SINCE;
 use crate::state::command::{
     AddSecretId, Bootstrap, ChangeIdentities, CreateRole, DeletePolicy, DeleteRole, EndFallback,
@@ -49,6 +49,8 @@ levels! {
         max_ttl, groups, unmapped_groups, batch, sealed,
         certificates => since(TokenGrant::CERTIFICATES_SINCE, certificates.is_some()),
         secret_id => since(FACTS_SINCE, secret_id.is_some()),
+        has_second_factor => since(ADMISSIONS_SINCE, has_second_factor.is_some()),
+        claims => since(ADMISSIONS_SINCE, claims.is_some()),
         chosen_id => since(CHOSEN_IDS_SINCE, chosen_id.is_some()),
         entity => since(IDENTITY_SINCE, entity.is_some()),
     }
