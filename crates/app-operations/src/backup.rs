@@ -134,6 +134,10 @@ pub struct RestoreOverrides {
     pub unreadable: bool,
     /// Allows another cluster's backup to replace existing secrets.
     pub other_cluster: bool,
+    /// Allows a full restore to give admin access back to those who have lost it since the backup.
+    pub restore_admins: bool,
+    /// Makes a partial restore bring back the versions that have been destroyed since the backup.
+    pub restore_destroyed: bool,
 }
 
 impl RestoreRequest {

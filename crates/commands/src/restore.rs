@@ -18,7 +18,7 @@ use tokio_util::io::ReaderStream;
 
 use crate::confirm::confirm;
 use crate::failure::with_hint;
-use crate::insist::Insist;
+use crate::insist::{AllowTokenlessReads, Insist};
 use crate::output::{bytes_bar, ignore_broken_pipe, printable, report_error};
 use crate::remote::{MountRemote, block_on};
 
@@ -36,7 +36,9 @@ const HOW_TO_UNDO: &str = "to undo this, roll back to a version in `secret histo
 /// The backup is fully verified and then applied atomically. A full restore loses the changes made since the backup. It keeps
 /// the cluster's members and ID, and your own token. Revoked tokens stay revoked, people who were disabled or deleted stay out,
 /// and users keep their current passwords. Tokens from logins are invalidated, which revokes their leases.
-/// With --prefix, --secret or --mount, replaced values stay in the history, and removed secrets can be undeleted.
+/// It is refused if it would give admin access back to someone who has lost it.
+/// With --prefix, --secret or --mount, replaced values stay in the history, removed secrets can be undeleted, and destroyed versions
+/// stay destroyed.
 /// Shows a preview and asks for confirmation unless --yes is given. Requires an admin token.
 #[derive(Args)]
 #[command(after_help = "Examples:
@@ -66,6 +68,12 @@ pub struct RestoreArgs {
     /// factors and imported CRLs
     #[arg(long)]
     revive_tokens: bool,
+    /// Give admin access back to the people, login roles and groups that have lost it since the backup
+    #[arg(long, conflicts_with_all = ["prefix", "secret"])]
+    restore_admins: bool,
+    /// With --prefix, --secret or --mount, also bring back versions that were destroyed after the backup
+    #[arg(long)]
+    restore_destroyed: bool,
     /// Restore values even if their master key is unavailable
     #[arg(long)]
     unreadable: bool,
@@ -81,16 +89,19 @@ pub struct RestoreArgs {
     #[command(flatten)]
     insist: Insist,
     #[command(flatten)]
+    tokenless: AllowTokenlessReads,
+    #[command(flatten)]
     remote: MountRemote,
 }
 
 pub fn run(args: &RestoreArgs) -> anyhow::Result<()> {
-    let client = args.insist.apply(&args.remote.client()?);
+    let client = args.tokenless.apply(&args.insist.apply(&args.remote.client()?));
     if args.list {
         return block_on(scheduled::list(&client));
     }
     crate::token_renewer::renew_until_exit(&args.remote.connection)?;
-    let RestoreArgs { revive_tokens, unreadable, other_cluster, .. } = *args;
+    let RestoreArgs { revive_tokens, unreadable, other_cluster, restore_admins, restore_destroyed, .. } =
+        *args;
     block_on(async {
         let source = match (&args.file, &args.scheduled) {
             (Some(path), _) => Source::File(UploadedFile::open(path)?),
@@ -105,7 +116,15 @@ pub fn run(args: &RestoreArgs) -> anyhow::Result<()> {
         let client = at.client().clone();
         let prefix = prefix.map(|_| at.name().to_owned());
         let secret = args.secret.as_ref().map(|_| at.name().to_owned());
-        let options = RestoreOptions { prefix, secret, revive_tokens, unreadable, other_cluster };
+        let options = RestoreOptions {
+            prefix,
+            secret,
+            revive_tokens,
+            unreadable,
+            other_cluster,
+            restore_admins,
+            restore_destroyed,
+        };
         let request = Request { source, options };
         let is_partial = selected.is_some() || client.mount() != BUILT_IN_MOUNT;
         preview(args, &request, is_partial, &client).await?;

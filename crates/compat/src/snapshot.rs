@@ -34,7 +34,11 @@ pub(crate) async fn restore(api: &VaultApi, matched: &RouteMatch, call: &mut Cal
     // Ignoring a parameter of the native API, such as `dry_run` or `prefix`, would replace all data.
     call.no_query()?;
     let other_cluster = matched.endpoint.operation == Operation::ForceRestoreSnapshot;
-    let request = RestoreRequest::parse(None, false, RestoreOverrides { unreadable: false, other_cluster })?;
+    let request = RestoreRequest::parse(
+        None,
+        false,
+        RestoreOverrides { other_cluster, ..RestoreOverrides::default() },
+    )?;
     let file = api.backups.receive(call.take_any_body().into_data_stream()).await?;
     // The token may have been revoked during the transfer.
     let caller = matched.authorize(call)?;

@@ -55,6 +55,6 @@ pub use rehearsal::Rehearsal;
 pub use row::CorruptRow;
 pub use rows::{RawRow, Rows, RowsMut, StateFault, StorageFault};
 pub use salvage::discard_damaged_secrets;
-pub use slot::Slot;
+pub use slot::{Slot, StagedRows};
 pub use sort_key::SortKey;
 pub use table_revisions::TableRevisions;

@@ -99,13 +99,25 @@ struct RestoreQuery {
 }
 
 fn parse_restore(call: &mut Call) -> Result<RestoreQuery, AppError> {
-    let [dry_run, prefix, secret, revive_tokens, unreadable, other_cluster, scheduled] = call.query([
+    let [
+        dry_run,
+        prefix,
+        secret,
+        revive_tokens,
+        unreadable,
+        other_cluster,
+        restore_admins,
+        restore_destroyed,
+        scheduled,
+    ] = call.query([
         "dry_run",
         "prefix",
         "secret",
         "revive_tokens",
         "unreadable",
         "other_cluster",
+        "restore_admins",
+        "restore_destroyed",
         "scheduled",
     ])?;
     let is_dry_run = parse_flag("dry_run", dry_run.as_deref())?;
@@ -113,6 +125,8 @@ fn parse_restore(call: &mut Call) -> Result<RestoreQuery, AppError> {
     let overrides = RestoreOverrides {
         unreadable: parse_flag("unreadable", unreadable.as_deref())?,
         other_cluster: parse_flag("other_cluster", other_cluster.as_deref())?,
+        restore_admins: parse_flag("restore_admins", restore_admins.as_deref())?,
+        restore_destroyed: parse_flag("restore_destroyed", restore_destroyed.as_deref())?,
     };
     // Without this check, `mount=secret` would replace all mounts, and the access rules too.
     let is_partial = prefix.is_some() || secret.is_some();

@@ -57,6 +57,10 @@ pub struct RestoreOptions {
     pub unreadable: bool,
     /// Allows a backup from another cluster to replace existing secrets.
     pub other_cluster: bool,
+    /// Allows a full restore to give admin access back to those who have lost it since the backup.
+    pub restore_admins: bool,
+    /// Makes a partial restore bring back versions that were destroyed after the backup.
+    pub restore_destroyed: bool,
 }
 
 impl RestoreOptions {
@@ -67,6 +71,8 @@ impl RestoreOptions {
         query.extend(self.revive_tokens.then_some(("revive_tokens", "true")));
         query.extend(self.unreadable.then_some(("unreadable", "true")));
         query.extend(self.other_cluster.then_some(("other_cluster", "true")));
+        query.extend(self.restore_admins.then_some(("restore_admins", "true")));
+        query.extend(self.restore_destroyed.then_some(("restore_destroyed", "true")));
         query
     }
 }

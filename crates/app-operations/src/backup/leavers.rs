@@ -1,8 +1,10 @@
 //! Names the people who were disabled or deleted after the backup. A restore keeps them out, unless it revives tokens or the
-//! backup is another cluster's. In those cases an admin must offboard them again.
+//! backup is another cluster's. In those cases an admin must offboard them again. It refuses to make an admin of someone
+//! who has been demoted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hyperion_vault_app::access::identity::{IdentityReader, demoted_admins};
 use hyperion_vault_app::access::logins::mfa::KeptOut;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
@@ -13,6 +15,8 @@ use hyperion_vault_core::identity::{AccountId, Alias, Identity, IdentityKind};
 use hyperion_vault_core::state::Rows;
 use hyperion_vault_core::state::table::cluster_settings;
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
+
+use super::RestoreRequest;
 
 /// A notice is sent as a percent-encoded header of at most 1,000 bytes.
 const NOTICE_NAMES_BYTES_MAX: usize = 800;
@@ -39,6 +43,29 @@ pub(super) fn announce_kept_out(kept: &KeptOut) {
             shortened(&kept.reused)
         ));
     }
+}
+
+/// Refuses the full restore of this cluster's backup if it would undo a demotion. Only the caller can tell one from the
+/// accident that the restore is meant to repair, and keeping them all could leave the vault without an admin.
+pub(super) fn refuse_demoted_admins(
+    live: IdentityReader<'_>,
+    restored: &dyn Rows,
+    request: &RestoreRequest,
+) -> Result<(), AppError> {
+    if request.overrides.restore_admins || request.revive_tokens {
+        return Ok(());
+    }
+    let names = demoted_admins(live, restored)?;
+    if names.is_empty() {
+        return Ok(());
+    }
+    Err(AppError::Conflict(format!(
+        "nothing was restored, because these have lost admin access since the backup and would get it back: {}. If that is \
+         what you want, run `hyperion-vault restore` with --restore-admins (restore_admins=true). To keep a person demoted, \
+         run `hyperion-vault user disable` for them, restore, and remove their admin access again before `user enable`. To \
+         restore only secrets, use --prefix or --mount",
+        shortened(&names)
+    )))
 }
 
 /// Returns the `METHOD/NAME` of each user who does not exist before the restore, and can log in afterwards.
@@ -92,7 +119,7 @@ fn notice(lines: &BTreeSet<String>) -> String {
 }
 
 /// Joins as many lines as fit in a notice, and logs the others.
-fn shortened(lines: &BTreeSet<String>) -> String {
+pub(super) fn shortened(lines: &BTreeSet<String>) -> String {
     let mut bytes = 0;
     let fits = |line: &&str| {
         let escaped = line.bytes().filter(|byte| !byte.is_ascii() || *byte == b'%').count();

@@ -15,6 +15,7 @@ use hyperion_vault_app::keys::envelope::Envelopes;
 use hyperion_vault_app::limits::rate_limits::meter;
 use hyperion_vault_app::progress;
 use hyperion_vault_app::state::replica::ChangeError;
+use hyperion_vault_app::state::replica::protection_check::{Exposure, was_deleted_from_project};
 use hyperion_vault_app::state::replica::request::{insists, notify};
 use hyperion_vault_app::state::scan::Scan;
 use hyperion_vault_audit::AuditContext;
@@ -32,6 +33,7 @@ use hyperion_vault_core::state::{Command, Refusal, Rows};
 use self::merge::{BackedUpSecret, Merger};
 use super::check::CheckedBackup;
 use super::grants::open_and_sign;
+use super::leavers::shortened;
 use super::plan::{Difference, with_mount_path};
 use super::restore::STAGING;
 use super::{Backups, RestoreRequest};
@@ -163,6 +165,8 @@ impl Backups {
             entropy: &*dependencies.entropy,
             author,
             retention: self.retention,
+            restores_destroyed: request.overrides.restore_destroyed,
+            not_set_back: Default::default(),
             now: dependencies.replica.now(&view)?,
         };
         let own_keys = dependencies.grants.keys_for(InternalCall, &*view)?;
@@ -179,10 +183,30 @@ impl Backups {
         for name in [added, changed, removed].into_iter().flat_map(|names| &mut names.names) {
             *name = with_mount_path(name, &*view, &*view)?;
         }
+        announce_not_set_back(&merger)?;
         check_size(&records)?;
         self.refuse_shared_paths(&records)?;
+        self.refuse_exposure(checked, &records)?;
         let merges_with = SwitchRestore::digest(&*view, records.iter().filter_map(as_secret))?;
         Ok(PartialPlan { secrets, records, merges_with })
+    }
+
+    /// Refuses to bring back a secret that a project protected, if its name now needs no token.
+    fn refuse_exposure(&self, checked: &CheckedBackup, records: &[ContentRecord]) -> Result<(), AppError> {
+        let view = self.dependencies.replica.view();
+        let projects = self.dependencies.grants.projects(&view)?;
+        let mut names = Vec::new();
+        for secret in records.iter().filter_map(as_secret).filter(|secret| secret.hidden.is_none()) {
+            let name = &secret.name;
+            // If the secret itself is live, it has lost its protection already.
+            if secrets::get(&*view, name)?.is_none_or(|live| live.id != secret.id)
+                && (checked.environments.was_protected(name, &projects)
+                    || was_deleted_from_project(&view, &name.hidden(secret.id.as_bytes()))?)
+            {
+                names.push(name.clone());
+            }
+        }
+        self.dependencies.replica.check_protected(&view, &names, Exposure::Return)
     }
 
     /// Refuses to put another secret at the path of a login that is shared with a project.
@@ -231,6 +255,19 @@ async fn compare(
         records.extend(changed);
     }
     Ok((secrets, records))
+}
+
+fn announce_not_set_back(merger: &Merger<'_>) -> Result<(), AppError> {
+    let rows = &**merger.view;
+    let kept = merger.not_set_back.lock();
+    let names = kept.iter().map(|name| with_mount_path(name.as_qualified(), rows, rows));
+    if !kept.is_empty() {
+        notify(format!(
+            "these keep their values, because the backup's version has been destroyed (--restore-destroyed brings it back): {}",
+            shortened(&names.collect::<Result<_, _>>()?)
+        ));
+    }
+    Ok(())
 }
 
 /// Returns the selected live secrets that are not deleted.

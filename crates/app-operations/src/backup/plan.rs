@@ -10,6 +10,7 @@ mod tables;
 
 use std::collections::BTreeMap;
 
+use hyperion_vault_app::access::identity::IdentityReader;
 use hyperion_vault_app::access::logins::mfa::KeptOut;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_cluster::InternalCall;
@@ -30,7 +31,7 @@ use super::check::{CheckedBackup, RequiredKmsKey, refused};
 use super::engines::{disable_displaced_mounts, is_destination, live_audit_devices};
 use super::format::{BackupReader, FormatError, Header};
 use super::grants::relist_revocations;
-use super::leavers::announce_kept_out;
+use super::leavers::{announce_kept_out, refuse_demoted_admins};
 use super::live_safeguards::LiveSafeguards;
 use super::mount_keys::MountKeys;
 use super::restore::is_restored;
@@ -180,6 +181,9 @@ fn compute(
     run.apply(&Command::SwitchRestore(switch))?;
 
     let after = run.rows.restored();
+    if is_own {
+        refuse_demoted_admins(IdentityReader::new(&view, &dependencies.grants), &after, request)?;
+    }
     let mut kinds = BTreeMap::from(secrets.finish(&after)?);
     let engines = &dependencies.engines;
     TableComparison { before: &*view, after: &after, now, is_own, engines, kinds: &mut kinds }.run()?;

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use hyperion_vault_app::access::identity::IdentityReader;
 use hyperion_vault_app::access::roles::assignment::check_own_admin_role;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::failpoint::reached;
@@ -21,7 +22,7 @@ use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::table::restore::{self, RestoreId};
 use hyperion_vault_core::state::table::timeline::STEP_MS_MAX;
 use hyperion_vault_core::state::table::{engine_state, meta, secrets};
-use hyperion_vault_core::state::{Command, EncodeError, Outcome, Refusal};
+use hyperion_vault_core::state::{Command, EncodeError, Outcome, Refusal, StagedRows};
 use hyperion_vault_core::time::Timestamp;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
@@ -33,7 +34,7 @@ use super::engines::{
 use super::environments::BackedUpEnvironments;
 use super::format::{BackupReader, FormatError, Verified};
 use super::grants::{keep_last_use, open_and_sign, relist_revocations};
-use super::leavers::{announce_kept_out, warn_about_readmitted};
+use super::leavers::{announce_kept_out, refuse_demoted_admins, warn_about_readmitted};
 use super::live_safeguards::LiveSafeguards;
 use super::mount_keys::MountKeys;
 use super::plan::{Kind, Plan, plan};
@@ -298,7 +299,9 @@ impl Backups {
         let displaced = disable_displaced_mounts(&*view, now, &self.dependencies.grants)?;
         let chunks = self.stage_records(id, chunks, displaced).await?;
         reached("restore", "staged").await;
-        if !is_own {
+        if is_own {
+            self.check_staged_admins(request).await?;
+        } else {
             self.import_coverage(import).await?;
         }
         let before = self.dependencies.replica.view();
@@ -309,6 +312,15 @@ impl Backups {
             warn_about_readmitted(before, self.dependencies.replica.view(), is_own).await;
         }
         switched
+    }
+
+    async fn check_staged_admins(&self, request: &RestoreRequest) -> Result<(), AppError> {
+        let view = self.dependencies.replica.view();
+        let grants = self.dependencies.grants.clone();
+        let request = request.clone();
+        let check =
+            move || refuse_demoted_admins(IdentityReader::new(&view, &grants), &StagedRows(&*view), &request);
+        tokio::task::spawn_blocking(check).await.map_err(AppError::internal)?
     }
 
     pub(super) async fn switch(

@@ -11,6 +11,7 @@ use std::borrow::Cow;
 use minicbor::{Decode, Encode};
 
 use super::rows::{RawRow, Rows, RowsMut, StateFault, StorageFault};
+use super::sealed::RowKeys;
 use super::table::{is_slotted, meta};
 
 /// The slot bit in the first byte of a key. No table tag uses this bit.
@@ -135,6 +136,23 @@ impl Rows for OtherSlot<'_> {
     fn scan(&self, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<RawRow>, StorageFault> {
         let end = to.map(|to| Slot::Second.stored_end(from, to));
         Ok(Slot::Second.visible_rows(self.0.scan(&Slot::Second.stored_key(from), end.as_deref(), limit)?))
+    }
+}
+
+/// The records that a running restore has staged, opened with the keys of the live ones.
+pub struct StagedRows<'a>(pub &'a dyn Rows);
+
+impl Rows for StagedRows<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault> {
+        OtherSlot(self.0).get(key)
+    }
+
+    fn scan(&self, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<RawRow>, StorageFault> {
+        OtherSlot(self.0).scan(from, to, limit)
+    }
+
+    fn row_keys(&self) -> Option<&dyn RowKeys> {
+        self.0.row_keys()
     }
 }
 

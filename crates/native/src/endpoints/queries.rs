@@ -45,6 +45,16 @@ pub(super) const RESTORE: &[Query] = &[
     ("revive_tokens", Flag, "Reinstate tokens that were revoked after the backup"),
     ("unreadable", Flag, "Restore even if the KMS cannot decrypt some values"),
     ("other_cluster", Flag, "Allow a backup from another cluster to replace existing secrets"),
+    (
+        "restore_admins",
+        Flag,
+        "Allow a full restore to give admin access back to those who have lost it since the backup",
+    ),
+    (
+        "restore_destroyed",
+        Flag,
+        "In a partial restore, also bring back versions that were destroyed after the backup",
+    ),
 ];
 
 pub(super) const LIST_CHANGES: &[Query] = &[

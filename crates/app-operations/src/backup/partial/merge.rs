@@ -3,7 +3,7 @@
 //! The history only grows, even beyond the secret's limit, which the next write applies. A version number therefore never
 //! names two values. What a history cannot hold, such as a replaced description, is kept in a deleted copy of the secret.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::keys::envelope::Envelopes;
@@ -11,18 +11,22 @@ use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::replica::request::notify;
 use hyperion_vault_core::history::{History, HistorySettings, VersionMetadata};
 use hyperion_vault_core::limits::PAST_VERSIONS_MAX;
-use hyperion_vault_core::name::Author;
+use hyperion_vault_core::name::{Author, SecretName};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::secret::{Hidden, Secret, SecretId, SecretKind, Version, VersionNumber};
 use hyperion_vault_core::state::content::{ContentRecord, StoredVersion};
 use hyperion_vault_core::state::table::{kv_mounts, versions};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::{AssociatedData, SecretPayload};
+use parking_lot::Mutex;
 
 type Values = BTreeMap<VersionNumber, Version>;
 
 const PASSWORDS_KEPT: &str = "database passwords that have changed since the backup stay current, because the backup's no \
     longer work; `secret history` lists the earlier ones";
+
+const DESTROYED_KEPT: &str =
+    "versions that were destroyed after the backup stay destroyed, unless you pass --restore-destroyed";
 
 /// A secret as the backup has it.
 pub(super) struct BackedUpSecret {
@@ -74,6 +78,9 @@ pub(super) struct Merger<'a> {
     pub(super) author: Option<Author>,
     /// How long a deleted secret can be undeleted.
     pub(super) retention: Seconds,
+    pub(super) restores_destroyed: bool,
+    /// Collects the secrets whose value in the backup has been destroyed since.
+    pub(super) not_set_back: Mutex<BTreeSet<SecretName>>,
     pub(super) now: Timestamp,
 }
 
@@ -107,6 +114,13 @@ impl Merger<'_> {
         let old_history = old.history();
         let live_history = versions::history(&**self.view, live, self.now)?;
         let mut draft = Draft { history: live_history.clone(), values: Values::new() };
+        if old.values.contains_key(&old.secret.current)
+            && old_history
+                .version(old.secret.current)
+                .is_some_and(|wanted| self.stays_destroyed(wanted, &live_history))
+        {
+            return Ok(self.keep_value(live, draft));
+        }
         // A lower limit from the backup would erase versions at the next write.
         let HistorySettings { versions_max, keep_for, .. } = live_history.settings;
         draft.history.settings = HistorySettings { versions_max, keep_for, ..old_history.settings.clone() };
@@ -159,6 +173,24 @@ impl Merger<'_> {
         Ok(staged)
     }
 
+    /// Whether a version of the backup has been destroyed since. After a full restore, its number may be another version's.
+    fn stays_destroyed(&self, backed_up: &VersionMetadata, live: &History) -> bool {
+        let same = live.version(backed_up.number).filter(|live| live.created_at == backed_up.created_at);
+        !self.restores_destroyed && same.is_some_and(|live| live.is_destroyed)
+    }
+
+    /// Leaves a secret as it is, and only undeletes it, because its value in the backup has been destroyed.
+    fn keep_value(&self, live: &Secret, unchanged: Draft) -> Vec<ContentRecord> {
+        let name = live.name.visible();
+        self.not_set_back.lock().insert(name.clone());
+        if live.hidden.is_none() {
+            return Vec::new();
+        }
+        unchanged.into_records(
+            Secret { name, hidden: None, updated_at: self.now, ..live.clone() }.rescheduled(self.now),
+        )
+    }
+
     /// Whether the secret's target has been given a password after the backup's, `wanted`. A restore changes no database, so
     /// making `wanted` current would lock out the clients, and the rotation too.
     async fn has_newer_password(
@@ -186,6 +218,10 @@ impl Merger<'_> {
             let number = metadata.number;
             let Some(value) = old.values.get(&number) else { continue };
             match versions::get(&**self.view, &live.name, number)? {
+                None if self.stays_destroyed(metadata, &draft.history) => {
+                    notify(DESTROYED_KEPT);
+                    continue;
+                }
                 None => {
                     draft.history.versions.retain(|other| other.number != number);
                     draft.history.versions.push(metadata.clone());
@@ -310,7 +346,8 @@ impl Merger<'_> {
 
     fn deleted(&self, secret: Secret) -> Secret {
         let until = self.now.plus(self.retention);
-        let hidden = Hidden { since: self.now, by: self.author.clone(), until, is_copy: false };
+        let hidden =
+            Hidden { since: self.now, by: self.author.clone(), until, is_copy: false, was_protected: None };
         Secret { name: secret.name.hidden(secret.id.as_bytes()), hidden: Some(hidden), ..secret }
     }
 }

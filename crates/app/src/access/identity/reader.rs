@@ -50,6 +50,11 @@ impl<'a> IdentityReader<'a> {
         IdentityReader { is_caching: true, ..IdentityReader::new(view, grants) }
     }
 
+    /// Reads another state, such as one that a restore has staged.
+    pub(super) fn with_rows(self, rows: &'a dyn Rows) -> IdentityReader<'a> {
+        IdentityReader { rows, is_caching: false, ..self }
+    }
+
     /// Returns a token's entity with its groups. If the entity was merged into another, returns that one.
     pub fn resolve(&self, id: IdentityId) -> Result<ResolvedEntity, ResolveError> {
         let found = self.find_verified(IdentityKind::Entity, UniqueKey::Id(id), |found| {

@@ -4,6 +4,7 @@
 //! [`RightsReader::logins`] combines them. Guards, access reviews and offboarding all start from its result.
 
 mod admin;
+mod demoted;
 mod memo;
 mod named;
 mod sso_user;
@@ -25,6 +26,7 @@ use hyperion_vault_core::state::table::identities::{self, UniqueKey};
 use hyperion_vault_core::time::Timestamp;
 
 pub(crate) use admin::Admin;
+pub use demoted::demoted_admins;
 pub use sso_user::SsoUser;
 
 use super::IdentityReader;

@@ -109,7 +109,7 @@ async fn lost_and_newer_versions_return_under_their_numbers() {
     put(&vault, "key", "two").await;
     let late = backup(&vault).await;
     vault.expect(Method::POST, "/v1/secret/destroy/key", json!({"versions": [1, 2]}), 204).await;
-    assert_eq!(restore(&vault, "?secret=key", late.clone()).await.status(), 204);
+    assert_eq!(restore(&vault, "?secret=key&restore_destroyed=true", late.clone()).await.status(), 204);
     assert_eq!(read(&vault, "key").await, (json!(2), json!("two")));
     assert_eq!(ok(&vault, "secret get key --version 1"), "one");
 
@@ -118,6 +118,35 @@ async fn lost_and_newer_versions_return_under_their_numbers() {
     assert_eq!(read(&vault, "key").await, (json!(2), json!("two")));
     put(&vault, "key", "three").await;
     assert_eq!(read(&vault, "key").await, (json!(3), json!("three")));
+}
+
+/// Regression test: a leaked version came back, as a past one or as the current value.
+#[tokio::test]
+async fn a_destroyed_version_stays_destroyed() {
+    let vault = Vault::start(&[]);
+    put(&vault, "shop/past", "leaked").await;
+    put(&vault, "shop/past", "monday").await;
+    for name in ["shop/current", "shop/deleted"] {
+        put(&vault, name, "leaked").await;
+    }
+    ok(&vault, "backup monday");
+    let names = ["shop/past", "shop/current", "shop/deleted"];
+    for name in names {
+        put(&vault, name, "tuesday").await;
+        vault
+            .expect(Method::POST, &format!("/v1/secret/destroy/{name}"), json!({"versions": [1]}), 204)
+            .await;
+    }
+    ok(&vault, "secret delete shop/deleted --yes");
+
+    let restored = run(&vault, &["restore", "monday", "--prefix", "shop/", "--yes"]);
+    expect_code(&restored, 0, "brings it back): shop/current, shop/deleted");
+    for (name, value) in names.into_iter().zip(["monday", "tuesday", "tuesday"]) {
+        assert_eq!(read(&vault, name).await.1, value, "{name}");
+        let metadata =
+            vault.expect(Method::GET, &format!("/v1/secret/metadata/{name}"), Value::Null, 200).await;
+        assert_eq!(metadata["data"]["versions"]["1"]["destroyed"], true, "{name}");
+    }
 }
 
 /// A write either precedes the restore, or is made on top of it. Its version keeps its value in both cases.

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::renewal::write_policies;
 use super::{Api, token};
 use crate::agreement::caller::Caller;
-use crate::backup::{backup, restore};
+use crate::backup::{backup, refusal, restore};
 use crate::vault::{ADMIN, expect};
 use crate::web_ui::tab::Tab;
 
@@ -121,9 +121,11 @@ async fn a_reset_ends_the_logins_and_a_rewrite_does_not() {
     let mut admin = Tab::admin(&api.0).await;
     let form = "/ui/auth-entry?method=userpass&name=bob";
     admin.open(form).await.press("save", &[]).await;
-    assert!(api.reads(&bob, "shop/cards").await);
     admin.open(form).await.press("save", &[("password", PASSWORD)]).await;
+    assert!(api.reads(&bob, "shop/cards").await);
+    admin.open(form).await.press("save", &[("password", "a-different-password")]).await;
     assert!(!api.reads(&bob, "shop/cards").await && !api.opens(&shared).await);
+    api.set(BOB, json!({"password": PASSWORD})).await;
 
     let [first, second] = [api.bob().await, api.bob().await];
     let child = api.child(&second, "create", json!({})).await;
@@ -133,6 +135,67 @@ async fn a_reset_ends_the_logins_and_a_rewrite_does_not() {
     for kept in [&second, &child, token(&other)] {
         assert!(api.reads(kept, "shop/cards").await);
     }
+}
+
+/// Regression test: a different password ended no login if it was written through the Vault API.
+#[tokio::test]
+async fn a_different_password_ends_all_logins_but_the_callers() {
+    let api = Api::with_bob().await;
+    let route = format!("{BOB}/password");
+    let own = format!("path {route:?} {{ capabilities = [\"update\"] }}");
+    api.set("sys/policies/acl/own", json!({"policy": own})).await;
+    api.set(BOB, json!({"token_policies": "shop,creator,own"})).await;
+    let [first, second] = [api.bob().await, api.bob().await];
+    api.set(&route, json!({"password": "rotated", "end_logins": false})).await;
+    assert!(api.reads(&first, "shop/cards").await);
+
+    let terraform = api.child(&second, "create", json!({})).await;
+    api.post(&terraform, &route, json!({"password": "his own"}), 204).await;
+    assert!(!api.reads(&first, "shop/cards").await && api.reads(&terraform, "shop/cards").await);
+    api.set(BOB, json!({"password": "the admin's"})).await;
+    assert!(!api.reads(&second, "shop/cards").await && !api.reads(&terraform, "shop/cards").await);
+}
+
+/// Regression test: a token kept the addresses of its login.
+#[tokio::test]
+async fn a_login_works_only_from_the_addresses_that_its_user_still_allows() {
+    let api = Api::with_bob().await;
+    let bob = api.bob().await;
+    let child = api.child(&bob, "create", json!({})).await;
+    for (networks, works) in
+        [("192.0.2.0/24", false), ("127.0.0.0/8,::1/128", true), ("192.0.2.1", false), ("0.0.0.0/0", true)]
+    {
+        api.set(BOB, json!({"token_bound_cidrs": networks})).await;
+        for token in [&bob, &child] {
+            assert_eq!(api.reads(token, "shop/cards").await, works, "{networks}");
+        }
+    }
+}
+
+/// Regression test: the restore made them admins again without a word.
+#[tokio::test]
+async fn a_restore_promotes_no_demoted_admin_unless_it_is_told_to() {
+    let api = Api::with_bob().await;
+    let entity = api.auth("auth/userpass/login/bob", json!({"password": PASSWORD})).await["entity_id"].take();
+    let group = json!({"name": "admins", "roles": "admin", "member_entity_ids": [entity]});
+    api.post(ADMIN, "identity/group", group, 200).await;
+    for path in ["auth/userpass/users/ada", "auth/userpass/users/stays"] {
+        api.set(path, json!({"password": PASSWORD, "token_roles": "admin"})).await;
+    }
+    api.set("auth/approle/role/ci", json!({"token_roles": "admin"})).await;
+    let file = backup(&api.0).await;
+    for path in ["auth/userpass/users/ada", "auth/approle/role/ci"] {
+        api.set(path, json!({"token_roles": []})).await;
+    }
+    api.set("identity/group/name/admins", json!({"member_entity_ids": []})).await;
+
+    for query in ["?dry_run=true", ""] {
+        let said = refusal(restore(&api.0, query, file.clone()).await, 409).await;
+        assert!(said.contains("back: login role approle/ci, userpass/ada, userpass/bob. "), "{said}");
+    }
+    assert!(!api.reads(&api.bob().await, "flags").await);
+    assert_eq!(restore(&api.0, "?restore_admins=true", file).await.status(), 204);
+    assert!(api.reads(&api.bob().await, "flags").await);
 }
 
 #[tokio::test]

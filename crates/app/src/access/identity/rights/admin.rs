@@ -145,7 +145,7 @@ impl RightsReader<'_> {
         Ok(entity)
     }
 
-    fn admin_through(&self, login: &Login) -> Result<Admin, AppError> {
+    pub(super) fn admin_through(&self, login: &Login) -> Result<Admin, AppError> {
         let roles = self.identities.roles();
         let own = login.token.as_ref().map(|token| roles.grant_admin(&token.roles, &token.policies));
         if own.transpose()? == Some(true) || self.has_admin_role(login.entity.as_ref())? {

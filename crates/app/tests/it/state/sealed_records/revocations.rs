@@ -90,7 +90,7 @@ async fn hash_leaves_the_disk_and_the_revocation_holds() {
     vault.settle().await;
 
     // The fixture's secrets have no real data keys.
-    let overrides = RestoreOverrides { unreadable: true, other_cluster: false };
+    let overrides = RestoreOverrides { unreadable: true, ..RestoreOverrides::default() };
     for (revives, is_back) in [(false, false), (true, true), (false, true)] {
         let request = RestoreRequest::parse(None, revives, overrides).unwrap();
         let upload = backups.receive(futures::stream::iter(file.clone())).await.unwrap();
