@@ -11,6 +11,8 @@ mod authorized_settings;
 pub mod client_setup;
 pub mod held_rights;
 pub mod identity;
+pub mod lease_rights;
+pub mod leftovers;
 pub mod logins;
 pub mod ownership;
 pub mod policies;

@@ -56,6 +56,7 @@ pub use worker::EngineWorker;
 use self::blocking::BlockingJobs;
 use self::published::KeptResponses;
 use self::store::EngineStore;
+use crate::access::authentication::ServiceAcls;
 use crate::cluster_settings::ClusterSettings;
 use crate::error::AppError;
 use crate::mounts::{KvMountChange, SecretMounts};
@@ -98,6 +99,8 @@ pub struct Engines {
     kept: KeptResponses,
     /// Whose quota counts what a token creates, by its fingerprint.
     owners: DerivedCache<[u8; 32], Owner>,
+    /// The ACLs of the tokens whose leases are renewed.
+    acls: ServiceAcls,
     /// The result of the latest check.
     expiring_issuers: Mutex<Vec<ExpiringIssuer>>,
     /// The mounts that this check could not read, with the cause.
@@ -129,6 +132,7 @@ impl Engines {
             registered: engines,
             kept: KeptResponses::default(),
             owners: DerivedCache::new(OWNERS_BYTES_MAX),
+            acls: ServiceAcls::for_reviews(),
             expiring_issuers: Mutex::default(),
             unchecked_issuers: Mutex::default(),
             failures: Mutex::default(),

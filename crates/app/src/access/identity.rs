@@ -11,6 +11,7 @@ mod draft;
 mod enrollments;
 mod external_groups;
 mod leavers;
+mod leftovers;
 mod link;
 mod listing;
 mod login;
@@ -47,7 +48,7 @@ pub use listing::{IdentityDetails, IdentitySummary, Listing, OwnedAlias, Page};
 pub use membership_ends::MembershipEnds;
 pub use reader::{IdentityReader, ResolveError};
 pub use reported::ReportedMembership;
-pub use rights::{Login, RightsReader, SsoUser};
+pub use rights::{Login, RightsReader, SsoUser, demoted_admins};
 pub use temporary::{Moment, with_temporary_roles};
 pub use write::{IdentityInput, WrittenIdentity};
 
@@ -260,7 +261,7 @@ pub fn identity_policies(resolved: &ResolvedEntity) -> Vec<PolicyName> {
 /// Returns the error for a login or token of a disabled entity, and notes the reason in the audit record.
 pub(crate) fn entity_disabled(audit: &mut AuditContext) -> AppError {
     audit.detail("entity disabled");
-    AppError::denied("permission denied: the entity is disabled")
+    AppError::denied("permission denied: this account is disabled; ask an admin to enable it")
 }
 
 fn invalid(message: impl Into<String>) -> AppError {

@@ -8,6 +8,7 @@ use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::service_token::TokenMetadata;
 
 use super::draft::Draft;
+use super::leftovers::Write;
 use super::listing::{IdentityDetails, details};
 use super::members::{self, Members};
 use super::{Identities, IdentityReader, invalid};
@@ -124,6 +125,7 @@ impl Identities {
         let selector = input.selector(permit.target());
         let expected = request::take_expected_revision();
         let may_name_roles = may_name_roles(permit.caller(), &permit.path());
+        let before = self.replica.view();
         let plan = |draft: &mut Draft<'_>| {
             let old = draft.reader.select(kind, &selector)?;
             revision::check_record(expected.as_deref(), old.as_ref().map(|old| &old.mac))?;
@@ -159,6 +161,9 @@ impl Identities {
         }
         for _ in 0..Members::BATCHES_MAX {
             if is_complete {
+                let write =
+                    Write { kind, id: written.id, input, is_edit: expected.is_some(), before: &before };
+                Box::pin(self.end_leftovers(write, audit)).await?;
                 return Ok(written);
             }
             audit.restart();

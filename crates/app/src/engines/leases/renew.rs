@@ -3,22 +3,25 @@
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::time::Seconds;
-use hyperion_vault_engine::{LeaseLimits, Transaction};
+use hyperion_vault_engine::{Host, LeaseLimits, Transaction};
 
 use super::lifetime::TokenLifetime;
 use super::record::StoredLease;
 use super::revoke::CONFLICTS_MAX;
 use super::{LeaseGrant, LeaseRef};
+use crate::access::lease_rights::LeaseRights;
 use crate::engines::Engines;
 use crate::engines::host::MountHost;
 use crate::engines::store::CommitError;
 use crate::error::AppError;
+use crate::ports::View;
 
 impl Engines {
     /// Sets a lease to expire `increment` from now, which may shorten it. Zero selects its default TTL.
     ///
     /// # Errors
-    /// [`AppError::Invalid`] if the lease does not exist, has expired or is being revoked.
+    /// [`AppError::Invalid`] if the lease does not exist, has expired or is being revoked, or if its token has lost
+    /// the right to get it.
     pub async fn renew_lease(
         &self,
         caller: &Principal,
@@ -51,6 +54,7 @@ impl MountHost<'_> {
         }
         let owner = lease.owner.ok_or_else(not_found)?;
         let lifetime = TokenLifetime::of(&*view, &self.engines.cluster_settings, &owner, now)?;
+        self.check_right(&view, id)?;
         drop(view);
         let limits =
             self.engine.renewal_limits(self, &lease.for_engine()).map_err(|error| self.app_error(error))?;
@@ -80,6 +84,21 @@ impl MountHost<'_> {
             Err(CommitError::OwnerEnded | CommitError::MountGone) => Err(not_found()),
             Err(CommitError::Failed(error)) => Err(error),
         }
+    }
+
+    /// Asks about the token that owns the lease, because the caller may be a sidecar that only renews it.
+    fn check_right(&self, view: &View, id: &str) -> Result<(), AppError> {
+        let Engines { replica, cluster_settings, acls, .. } = self.engines;
+        let rights = LeaseRights::new(replica, view, &cluster_settings.grants, acls)?;
+        let lease = rights.lease(&self.mount().id, id)?.ok_or_else(not_found)?;
+        if rights.is_allowed(&lease)? {
+            return Ok(());
+        }
+        Err(AppError::Invalid(format!(
+            "the lease cannot be renewed, because its token no longer has access to {}; it works until it expires, \
+             and can be renewed again once the token has that access",
+            lease.path
+        )))
     }
 }
 
