@@ -2,6 +2,22 @@
 
 use serde::{Deserialize, Serialize};
 
+/// `POST /v1/admin/people/disable`, `offboard` and `prepare-deletion`. They answer 409, and change nothing, while an admin
+/// credential that the person made is neither kept nor to be revoked.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RemovalRequest {
+    /// `METHOD/NAME`, or a name that only one person has.
+    pub name: String,
+    /// The IDs of credentials to keep, such as `token:backup`. The vault remembers them for this person.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keep: Vec<String>,
+    /// Revokes the admin credentials that the person made and that are not kept.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub revoke_admin_credentials: bool,
+}
+
 /// The result of `POST /v1/admin/people/offboard`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -116,10 +132,13 @@ pub struct SeenInProject {
 pub struct CleanUpRequest {
     /// `METHOD/NAME`, or a name that only one person has.
     pub name: String,
-    /// The IDs of items to leave alone.
+    /// The IDs of items to leave alone. Unless the request is a preview, the vault remembers them for this person.
     #[serde(default)]
     pub keep: Vec<String>,
-    /// The `plan` of a preview. Without it, the request is a preview and changes nothing.
+    /// The IDs of items that are no longer to be kept.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub include: Vec<String>,
+    /// The `plan` of a preview, or an empty text if it had none. Without it, the request is a preview and changes nothing.
     pub confirm: Option<String>,
 }
 

@@ -4,6 +4,7 @@
 //! credentials that they may still hold. `evidence.rs` reads what they saw from the access record, and `exposure.rs`
 //! compares that with the current state. An admin then resolves the list with `clean_up.rs` and `confirmations.rs`.
 
+mod admin_credentials;
 mod audit_search;
 mod certificates;
 mod clean_up;
@@ -17,6 +18,7 @@ mod evidence;
 mod exposure;
 mod findings;
 mod in_project;
+mod keep;
 mod known_secrets;
 mod links;
 mod lookalikes;
@@ -30,6 +32,7 @@ use std::sync::Arc;
 
 use hyperion_vault_app::access::auth_mounts::AuthMounts;
 use hyperion_vault_app::access::identity::Identities;
+use hyperion_vault_app::access::leftovers::Leftovers;
 use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::access::token_selection::TokenSelection;
 use hyperion_vault_app::engines::Engines;
@@ -42,13 +45,16 @@ use hyperion_vault_core::identity::{Identity, IdentityId};
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_projects::Projects;
 
+pub use admin_credentials::{AdminCredential, Decision};
 pub use clean_up::{CleanUp, CleanedUp};
 pub use confirmations::{Confirmed, Selection};
 pub use exposure::{Exposure, Item, Place, State};
 pub use findings::{Finding, OffboardingResult};
+pub use keep::KeepRequest;
 pub use lookalikes::Lookalikes;
 pub use uses::{SecretReader, Usable, UseQuery, UseState, UsedItem, Uses};
 
+use self::admin_credentials::Removal;
 use crate::record::AccessRecord;
 use crate::review::routes::{Names, Records};
 use crate::review::{AccessReview, NameScope, Scope, Subject, only};
@@ -118,12 +124,32 @@ impl People {
         }
     }
 
+    /// Disables a person, and ends their leases and unopened shares. It can be repeated.
+    ///
+    /// # Errors
+    /// [`AppError::Conflict`] while an admin credential that they made is neither kept nor revoked.
+    pub async fn disable(
+        &self,
+        caller: &Principal,
+        person: &Subject,
+        decision: Decision<'_>,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        let unrevoked = Box::pin(self.decide(caller, (person, Removal::Disable), decision, audit)).await?;
+        let entity = self.set_disabled(caller, person, true, audit).await?;
+        let names = Arc::new(self.review.names_of(person, Some(&entity), &Records::default())?);
+        let is_theirs = move |login: &str, entity: Option<IdentityId>| names.is_creator(login, entity);
+        let leftovers = Leftovers { replica: &self.replica, grants: &self.review.grants };
+        Box::pin(leftovers.end_all(is_theirs, audit)).await?;
+        unrevoked.check()
+    }
+
     /// Disables or enables a person's logins and tokens, at every auth method of their entity. Returns that entity,
     /// which is created if they have never logged in.
     ///
     /// # Errors
     /// [`AppError::Invalid`] if callers try to disable themselves.
-    pub async fn set_disabled(
+    async fn set_disabled(
         &self,
         caller: &Principal,
         person: &Subject,
@@ -133,11 +159,8 @@ impl People {
         let permit = caller.authorize_admin()?;
         audit.set_name(&person.name);
         let sso_user = person.sso_user.as_ref();
-        let is_own = caller.entity.as_ref().is_some_and(|own| {
-            Some(own.id) == person.id || sso_user.is_some_and(|user| user.has_login(own.login.as_str()))
-        });
-        if is_disabled && is_own {
-            return Err(AppError::Invalid("you cannot disable yourself; ask another admin".to_owned()));
+        if is_disabled {
+            reject_self(caller, person)?;
         }
         let mounted =
             person.method.as_ref().map(|(path, _)| self.logins.mounted(path.as_str())).transpose()?;
@@ -174,13 +197,17 @@ impl People {
 
     /// Disables a person, ends their tokens, shares and wrapped responses, and lists what they may still know or hold. It
     /// can be repeated.
+    ///
+    /// # Errors
+    /// As for [`People::disable`].
     pub async fn offboard(
         &self,
         caller: &Principal,
         person: &Subject,
+        decision: Decision<'_>,
         audit: &mut AuditContext,
     ) -> Result<Offboarded, AppError> {
-        caller.authorize_admin()?;
+        let unrevoked = Box::pin(self.decide(caller, (person, Removal::Offboard), decision, audit)).await?;
         // If their auth method no longer exists, there is no login to disable.
         let mut entity = None;
         if person.method.is_some() {
@@ -199,12 +226,13 @@ impl People {
             self.logins.end_invitations(entity, audit).await?;
         }
         let (revoked_certificates, failures) = self.revoke_certificates(&names, audit).await?;
-        let mut exposure = self.report(caller, (person, &names), &[], audit).await?;
+        let mut exposure = self.report(caller, (person, &names), audit).await?;
         exposure.gaps.splice(..0, failures);
         Box::pin(self.end_sent_invitations(&names, &mut exposure, audit)).await?;
         if let Some(entity) = &entity {
             self.identities.mark_offboarded(entity.id, audit).await?;
         }
+        unrevoked.check()?;
         Ok(Offboarded {
             name: person.exact_name().to_owned(),
             revoked_tokens: tokens.accessors.len() as u64,
@@ -215,4 +243,15 @@ impl People {
             exposure,
         })
     }
+}
+
+fn reject_self(caller: &Principal, person: &Subject) -> Result<(), AppError> {
+    let is_own = caller.entity.as_ref().is_some_and(|own| {
+        Some(own.id) == person.id
+            || person.sso_user.as_ref().is_some_and(|user| user.has_login(own.login.as_str()))
+    });
+    if is_own {
+        return Err(AppError::Invalid("you cannot disable yourself; ask another admin".to_owned()));
+    }
+    Ok(())
 }

@@ -5,6 +5,7 @@
 //! subjects, `routes.rs` lists the ways in which a subject has access, `decision.rs` decides for one login, and
 //! `reasons.rs` explains that decision.
 
+pub(crate) mod admin_routes;
 mod answer;
 mod cache;
 mod concern;
@@ -15,6 +16,7 @@ mod effective;
 mod focus;
 pub(crate) mod kept;
 pub(crate) mod layers;
+mod leases;
 mod namesakes;
 mod overview;
 mod owner_names;
@@ -82,7 +84,7 @@ pub struct Findings {
 pub struct AccessReview {
     pub questions: Arc<Questions>,
     replica: Arc<Replica>,
-    grants: Arc<GrantVerifier>,
+    pub(crate) grants: Arc<GrantVerifier>,
     record: Arc<AccessRecord>,
     acls: Arc<ServiceAcls>,
     caches: Arc<cache::Caches>,
@@ -207,7 +209,9 @@ impl AccessReview {
         let projects = self.projects()?;
         let granting = self.projects_of(question)?;
         let context = QuestionContext { question, projects: &projects, granting: &granting };
-        let usable = self.usable_credentials_of(subject, records)?;
+        let mut usable = self.usable_credentials_of(subject, records)?;
+        usable.leases = self.leases_at(question)?;
+        usable.leases.retain(|lease| subject.has_lease(lease));
         let mut finding = self.answer(subject, linked, Some(&usable), &context)?.finding;
         subject.exact_name().clone_into(&mut finding.subject.name);
         Ok(Some(reasons::with_tokenless(finding, question)))
@@ -215,7 +219,8 @@ impl AccessReview {
 
     /// Returns the subjects in `scope` that a check would allow, or that can grant themselves the access. If no token
     /// is needed, a finding for tokenless clients comes first. Tokens, CI logins and invited users are listed as
-    /// subjects of their own, and their creators are not listed because of them.
+    /// subjects of their own, and their creators are not listed because of them. Whoever still has a lease from
+    /// the path is listed too.
     pub async fn who_can(
         &self,
         _: impl Into<ReviewPermit>,
@@ -246,6 +251,7 @@ impl AccessReview {
                     findings.extend(as_listed(review.answer(subject, &linked, None, &context)?));
                 }
             }
+            leases::add_holders(&mut findings, &review.leases_at(&question)?);
             Ok(Findings { findings, is_partial })
         })
         .await

@@ -80,7 +80,7 @@ endpoints! {
             .secret_name().in_mount().if_match().idempotency_key().request::<RollbackRequest>()
             .response::<SecretMetadata>();
 
-    VerifySecret POST "/v1/secrets/{name}/verify" 200 Configurable Guess SecretVerify secrets::verify(secrets):
+    VerifySecret POST "/v1/secrets/{name}/verify" 200 Configurable Address SecretVerify secrets::verify(secrets):
         Spec::new("Verify a value against a secret", Readers)
             .secret_name().in_mount().request::<VerifyRequest>().response::<VerifyAnswer>().read_only();
 
@@ -156,7 +156,7 @@ endpoints! {
                 ("source", Text, "The secret that the value was read from, for the list and the audit log. Requires read on it"),
             ]);
 
-    OpenShare POST "/v1/shares/open" 200 Applied Guess ShareOpen shares::open(shares):
+    OpenShare POST "/v1/shares/open" 200 Applied Credentials ShareOpen shares::open(shares):
         Spec::new("Read and delete a one-time share", Public)
             .request::<OpenShareRequest>().response::<OpenedShare>().errors(&[404]);
 
@@ -298,7 +298,7 @@ endpoints! {
         Spec::new("List users and people who have used single sign-on", Token).response::<SubjectList>();
 
     DisablePerson POST "/v1/admin/people/disable" 204 Applied Token PersonDisable people::disable(people):
-        Spec::new("Refuse a person's logins and tokens", Token).request::<PersonRequest>().errors(&[404]);
+        Spec::new("Refuse a person's logins, and end their leases and shares", Token).request::<RemovalRequest>().errors(&[404]);
 
     EnablePerson POST "/v1/admin/people/enable" 204 Applied Token PersonEnable people::enable(people):
         Spec::new("Accept a person's logins and tokens again", Token).request::<PersonRequest>().errors(&[404]);
@@ -309,7 +309,10 @@ endpoints! {
 
     OffboardPerson POST "/v1/admin/people/offboard" 200 Applied Token PersonOffboard people::offboard(people):
         Spec::new("Disable a person, revoke their tokens and list the secrets that they know", Token)
-            .request::<PersonRequest>().response::<Offboarding>().errors(&[404]);
+            .request::<RemovalRequest>().response::<Offboarding>().errors(&[404]);
+
+    PrepareDeletion POST "/v1/admin/people/prepare-deletion" 204 Applied Token PersonCleanUp people::prepare_deletion(people):
+        Spec::new("Keep or revoke the admin credentials of a user who is to be deleted", Token).request::<RemovalRequest>().errors(&[404]);
 
     CleanUpAfter POST "/v1/admin/people/clean-up" 200 Applied Token PersonCleanUp people::clean_up(people):
         Spec::new("Preview or revoke the credentials that a person created, and rotate what they know", Token)

@@ -7,7 +7,7 @@ use axum::response::Response;
 use hyperion_vault_api::access::{ChangePasswordRequest, PersonRequest};
 use hyperion_vault_api::offboarding::{
     CleanUpReport, CleanUpRequest, CleanUpStep, ExposedItem, ExposureReport, KnownSecret, Offboarding,
-    OffboardingResult, SeenInProject,
+    OffboardingResult, RemovalRequest, SeenInProject,
 };
 use hyperion_vault_api::people::PERSON_HEADER;
 use hyperion_vault_api::text::SecretText;
@@ -16,9 +16,9 @@ use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::owners::Owners;
 use hyperion_vault_app_governance::people::{
-    self, CleanUp, CleanedUp, Exposure, Item, Offboarded, People, Place, State,
+    self, CleanUp, CleanedUp, Decision, Exposure, Item, KeepRequest, Offboarded, People, Place, State,
 };
-use hyperion_vault_app_governance::review::{AccessReview, Scope, Subject, SubjectKind};
+use hyperion_vault_app_governance::review::{AccessReview, Scope, SubjectKind};
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_pipeline::{Call, RequestError, respond};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
@@ -38,13 +38,34 @@ pub(crate) async fn list(review: &AccessReview, call: &mut Call) -> HandlerResul
 }
 
 pub(crate) async fn disable(people: &People, call: &mut Call) -> HandlerResult {
-    let (caller, person) = requested(people, call).await?;
-    people.set_disabled(&caller, &person, true, &mut call.audit).await?;
+    let (caller, request) = removal(call).await?;
+    let person = people.find(&caller, &request.name).await?;
+    people.disable(&caller, &person, decision(&request, call), &mut call.audit).await?;
     Ok(changed([person.full_name()]))
 }
 
+pub(crate) async fn prepare_deletion(people: &People, call: &mut Call) -> HandlerResult {
+    let (caller, request) = removal(call).await?;
+    let person = people.find_member(&caller, &request.name).await?;
+    people.prepare_deletion(&caller, &person, decision(&request, call), &mut call.audit).await?;
+    Ok(respond::no_content())
+}
+
+async fn removal(call: &mut Call) -> Result<(Principal, RemovalRequest), RequestError> {
+    let (_, request): (_, RemovalRequest) = call.admin_with().await?;
+    call.audit.set_name(&request.name);
+    Ok((call.principal()?, request))
+}
+
+fn decision<'a>(request: &'a RemovalRequest, call: &Call) -> Decision<'a> {
+    Decision { keep: &request.keep, revokes_others: request.revoke_admin_credentials, client: call.client }
+}
+
 pub(crate) async fn enable(people: &People, call: &mut Call) -> HandlerResult {
-    let (caller, person) = requested(people, call).await?;
+    let (_, PersonRequest { name }) = call.admin_with().await?;
+    call.audit.set_name(&name);
+    let caller = call.principal()?;
+    let person = people.find(&caller, &name).await?;
     people.enable(&caller, &person, &mut call.audit).await?;
     Ok(changed([person.full_name()]))
 }
@@ -71,18 +92,19 @@ pub(crate) async fn seen(owners: &Owners, people: &People, call: &mut Call) -> H
 }
 
 pub(crate) async fn offboard(people: &People, call: &mut Call) -> HandlerResult {
-    let (caller, person) = requested(people, call).await?;
-    let done = people.offboard(&caller, &person, &mut call.audit).await?;
+    let (caller, request) = removal(call).await?;
+    let person = people.find(&caller, &request.name).await?;
+    let done = people.offboard(&caller, &person, decision(&request, call), &mut call.audit).await?;
     Ok(respond::json(StatusCode::OK, &offboarding(done)))
 }
 
 pub(crate) async fn clean_up(people: &People, call: &mut Call) -> HandlerResult {
-    let (_, CleanUpRequest { name, keep, confirm, .. }) = call.admin_with().await?;
+    let (_, CleanUpRequest { name, keep, include, confirm }) = call.admin_with().await?;
     call.audit.set_name(&name);
     let caller = call.principal()?;
     let person = people.find(&caller, &name).await?;
-    let request =
-        CleanUp { person: &person, keep: &keep, confirmed: confirm.as_deref(), client: call.client };
+    let keep = KeepRequest { keep: &keep, include: &include };
+    let request = CleanUp { person: &person, keep, confirmed: confirm.as_deref(), client: call.client };
     let CleanedUp { steps, exposure } = people.clean_up(&caller, request, &mut call.audit).await?;
     let steps = steps.into_iter().map(|(item, result)| CleanUpStep {
         item: exposed_item(&item),
@@ -149,14 +171,6 @@ fn exposed_item(item: &Item) -> ExposedItem {
         advice: item.advice(),
         valid_until: item.valid_until.map(rfc3339),
     }
-}
-
-async fn requested(people: &People, call: &mut Call) -> Result<(Principal, Subject), RequestError> {
-    let (_, PersonRequest { name }) = call.admin_with().await?;
-    call.audit.set_name(&name);
-    let caller = call.principal()?;
-    let person = people.find(&caller, &name).await?;
-    Ok((caller, person))
 }
 
 pub(crate) async fn change_password(logins: &Logins, call: &mut Call) -> HandlerResult {

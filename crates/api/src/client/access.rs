@@ -8,7 +8,7 @@ use super::retry::TimeoutClass;
 use super::{ApiRequest, Client, ClientError, Path, read_json, read_list, write};
 use crate::access::{AccessReport, ChangePasswordRequest, SetupReport, SetupRequest, ShareInfo, SubjectList};
 use crate::history::ShareAnswer;
-use crate::offboarding::{CleanUpReport, CleanUpRequest, Offboarding};
+use crate::offboarding::{CleanUpReport, CleanUpRequest, Offboarding, RemovalRequest};
 use crate::text::SecretText;
 
 /// A read that scans the state, and so may exceed the usual timeout.
@@ -16,9 +16,9 @@ fn scan(path: Path) -> ApiRequest {
     ApiRequest { timeout_class: TimeoutClass::Change, ..ApiRequest::read(path) }
 }
 
-fn for_person(action: &'static str, name: &str) -> ApiRequest {
+fn for_person(action: &'static str, body: &serde_json::Value) -> ApiRequest {
     let path = Path::new("/v1/admin/people").then(action);
-    ApiRequest::once(Method::POST, path).with(write::plain(&json!({ "name": name })))
+    ApiRequest::once(Method::POST, path).with(write::plain(body))
 }
 
 #[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
@@ -48,14 +48,24 @@ impl Client {
         read_json(self.execute(scan(Path::new("/v1/admin/people"))).await?).await
     }
 
-    /// `POST /v1/admin/people/disable` or `enable`.
-    pub async fn set_person_disabled(&self, name: &str, is_disabled: bool) -> Result<(), ClientError> {
-        self.execute(for_person(if is_disabled { "/disable" } else { "/enable" }, name)).await.map(drop)
+    /// `POST /v1/admin/people/disable`.
+    pub async fn disable_person(&self, request: &RemovalRequest) -> Result<(), ClientError> {
+        self.execute(for_person("/disable", &json!(request)).allow_long()).await.map(drop)
+    }
+
+    /// `POST /v1/admin/people/enable`.
+    pub async fn enable_person(&self, name: &str) -> Result<(), ClientError> {
+        self.execute(for_person("/enable", &json!({ "name": name }))).await.map(drop)
+    }
+
+    /// `POST /v1/admin/people/prepare-deletion`.
+    pub async fn prepare_deletion(&self, request: &RemovalRequest) -> Result<(), ClientError> {
+        self.execute(for_person("/prepare-deletion", &json!(request)).allow_long()).await.map(drop)
     }
 
     /// `POST /v1/admin/people/offboard`.
-    pub async fn offboard(&self, name: &str) -> Result<Offboarding, ClientError> {
-        read_json(self.execute(for_person("/offboard", name).allow_long()).await?).await
+    pub async fn offboard(&self, request: &RemovalRequest) -> Result<Offboarding, ClientError> {
+        read_json(self.execute(for_person("/offboard", &json!(request)).allow_long()).await?).await
     }
 
     /// `POST /v1/admin/people/clean-up`.

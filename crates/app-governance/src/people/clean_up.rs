@@ -18,7 +18,7 @@ use hyperion_vault_core::state::Refusal;
 use hyperion_vault_engine::Verb;
 
 use super::exposure::{Exposure, Item, Place, Step};
-use super::{Names, People};
+use super::{KeepRequest, Names, People};
 use crate::review::Subject;
 use crate::review::routes::Records;
 
@@ -27,9 +27,10 @@ const WORK_MAX: Duration = Duration::from_secs(45);
 
 pub struct CleanUp<'a> {
     pub person: &'a Subject,
-    /// The [IDs](Item::id) of the items to leave alone.
-    pub keep: &'a [String],
-    /// The [digest](Exposure::plan) from the preview that the admin confirms, or `None` to get a preview.
+    /// Stored along with the steps. A preview only shows its effect.
+    pub keep: KeepRequest<'a>,
+    /// The [digest](Exposure::plan) from the preview that the admin confirms, or `None` to get a preview. It is
+    /// empty if the preview had no steps.
     pub confirmed: Option<&'a str>,
     pub client: IpAddr,
 }
@@ -56,10 +57,8 @@ impl People {
         caller.authorize_admin()?;
         audit.set_name(&person.name);
         let names = self.stored_names(person)?;
-        let exposure = self.report(caller, (person, &names), keep, audit).await?;
-        if let Some(unknown) = keep.iter().find(|id| exposure.items.iter().all(|item| item.id() != **id)) {
-            return Err(AppError::Invalid(format!("cannot keep {unknown}: the preview has no such item")));
-        }
+        let mut exposure = self.report(caller, (person, &names), audit).await?;
+        let changes = keep.apply(&mut exposure.items, &mut exposure.keeps)?;
         if confirmed.is_none() {
             audit.detail("dry run");
             return Ok(CleanedUp { steps: Vec::new(), exposure });
@@ -70,13 +69,14 @@ impl People {
                 person.name
             )));
         }
-        if confirmed != exposure.plan().as_deref() {
+        if confirmed != Some(exposure.plan().unwrap_or_default().as_str()) {
             return Err(AppError::Conflict(
                 "nothing was changed, because the steps differ from the preview; preview them again"
                     .to_owned(),
             ));
         }
         audit.record_before_change().await?;
+        self.store_keeps(caller, (person, &names), &exposure.keeps, &changes, audit).await?;
         let mut planned: Vec<_> = exposure.items.into_iter().filter(Item::is_planned).collect();
         // Revoke before rotating, because a credential that is still valid could read a new value.
         planned.sort_by_key(|item| {
@@ -99,7 +99,7 @@ impl People {
             steps.push((item, result));
         }
         // List everything again, because a credential may have created another one before it was revoked.
-        Ok(CleanedUp { steps, exposure: self.report(caller, (person, &names), keep, audit).await? })
+        Ok(CleanedUp { steps, exposure: self.report(caller, (person, &names), audit).await? })
     }
 
     /// Returns the names under which the vault knows the person, without creating an entity for them.
@@ -107,7 +107,7 @@ impl People {
         self.review.stored_names(person, &Records::default())
     }
 
-    async fn perform(
+    pub(super) async fn perform(
         &self,
         caller: &Principal,
         client: IpAddr,
@@ -144,7 +144,7 @@ impl People {
                     EngineCall { caller: Some(caller), client, mount, verb: Verb::Write, path, body: &[] };
                 self.engines.call(call, &mut audit).await.map(drop)
             }
-            Step::Manual | Step::Keep | Step::None => Ok(()),
+            Step::Manual | Step::None => Ok(()),
         };
         if let Err(error) = &result {
             tracing::warn!(item = item.id(), detail = error.detail(), "a step of a clean-up failed: {error}");
@@ -156,7 +156,7 @@ impl People {
     }
 }
 
-fn action_of(item: &Item) -> Action {
+pub(super) fn action_of(item: &Item) -> Action {
     match item.place {
         Place::Secret { .. } => Action::SecretRotate,
         // The engine's host refines this.

@@ -201,7 +201,7 @@ impl People {
             return Err(AppError::Invalid("you cannot confirm your own list; ask another admin".to_owned()));
         }
         self.replica.barrier().await?;
-        let exposure = Box::pin(self.report(caller, (person, &names), &[], audit)).await?;
+        let exposure = Box::pin(self.report(caller, (person, &names), audit)).await?;
         let sign_off = self.record.sign_off(caller, exposure.last_serial, selection.is_undo)?;
         let selected = selection.select(&exposure.findings)?;
         let Some(plan) = plan else {
@@ -223,10 +223,7 @@ impl People {
             let rows = rows.collect();
             self.record.store_confirmations(rows).await?;
         }
-        Ok(Confirmed {
-            selected,
-            exposure: Box::pin(self.report(caller, (person, &names), &[], audit)).await?,
-        })
+        Ok(Confirmed { selected, exposure: Box::pin(self.report(caller, (person, &names), audit)).await? })
     }
 }
 

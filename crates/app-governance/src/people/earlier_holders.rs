@@ -27,7 +27,7 @@ impl People {
             let mut exposure = None;
             if position < EXAMINED_MAX {
                 let names = self.stored_names(holder)?;
-                exposure = Some(Box::pin(self.own_report(caller, (holder, &names), &[], audit)).await?);
+                exposure = Some(Box::pin(self.own_report(caller, (holder, &names), audit)).await?);
             }
             let command = ShellCommand::new("user link").arg(person.exact_name()).arg(&holder.name);
             gaps.extend(describe_unsettled(holder, exposure.as_ref()).map(|cause| {

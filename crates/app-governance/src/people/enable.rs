@@ -17,7 +17,7 @@ use crate::review::{AccessReview, Grant, Subject};
 const NAMED_BYTES_MAX: usize = 700;
 
 impl People {
-    /// Like [`People::set_disabled`], with a notice of what changes.
+    /// Enables a person, with a notice of what changes.
     pub async fn enable(
         &self,
         caller: &Principal,

@@ -15,7 +15,7 @@ use super::{Names, People};
 use crate::record::{Disclosure, REPORT_WAIT, Reader, Recorded, Stamp};
 use crate::review::AccessReview;
 use crate::review::routes::holdings::{Acting, Holdings};
-use crate::review::routes::{Records, UsableCredentials};
+use crate::review::routes::{Keeps, Records, UsableCredentials};
 
 pub(super) struct Evidence {
     pub recorded: Recorded,
@@ -32,6 +32,7 @@ pub(super) struct Evidence {
     /// them.
     pub usable: UsableCredentials,
     pub confirmations: Confirmations,
+    pub keeps: Keeps,
 }
 
 impl People {
@@ -71,6 +72,7 @@ impl Evidence {
         let confirmations = Confirmations::load(&recorded, &names, &links)?;
         Ok(Evidence {
             since: names.first_access(&records.logins),
+            keeps: Keeps::load(&recorded, &names)?,
             usable: review.usable_credentials(&names, &holdings, &records)?,
             recorded,
             certain,

@@ -18,9 +18,10 @@ use hyperion_vault_core::time::Timestamp;
 use super::OffboardingResult;
 use super::disclosures::with_doubtful;
 use super::evidence::Evidence;
-use super::{Finding, Names, People, certificates, findings};
+use super::{Finding, Names, People, certificates, findings, keep};
 use crate::record::Coverage;
 use crate::review::Subject;
+use crate::review::routes::Keeps;
 
 /// Whether an item still gives the person anything. The worst state comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,7 +61,6 @@ pub(super) enum Step {
     /// A write to this path below the mount.
     RotateInEngine(EngineMount, String),
     Manual,
-    Keep,
     None,
 }
 
@@ -129,6 +129,10 @@ pub struct Item {
     /// For a token, the IDs of its ancestors and of the credential with which they logged in. If the admin keeps one of
     /// these, the token is kept too.
     pub(super) sources: Vec<String>,
+    /// Whether an admin has decided to keep this very item.
+    pub is_kept: bool,
+    /// Whether it or one of its sources is kept.
+    pub is_spared: bool,
 }
 
 impl Item {
@@ -144,6 +148,8 @@ impl Item {
             valid_until: None,
             step,
             sources: Vec::new(),
+            is_kept: false,
+            is_spared: false,
         }
     }
 
@@ -177,18 +183,18 @@ impl Item {
     #[must_use]
     pub fn step_name(&self) -> &'static str {
         match self.step {
+            Step::None => "none",
+            _ if self.is_spared => "keep",
             Step::Revoke(_) | Step::EndInvitation(..) => "revoke",
             Step::RotateSecret(_) | Step::RotateInEngine(..) => "rotate",
             Step::Manual => "manual",
-            Step::Keep => "keep",
-            Step::None => "none",
         }
     }
 
     /// Whether a clean-up revokes or rotates it.
     #[must_use]
     pub fn is_planned(&self) -> bool {
-        !matches!(self.step, Step::Manual | Step::Keep | Step::None)
+        !self.is_spared && !matches!(self.step, Step::Manual | Step::None)
     }
 }
 
@@ -200,6 +206,7 @@ pub struct Exposure {
     pub findings: Vec<Finding>,
     /// The serial number of the latest confirmation about the person.
     pub(super) last_serial: Option<u64>,
+    pub(super) keeps: Keeps,
     /// The gaps in the access record that an admin has acknowledged. [`Exposure::gaps`] omits them.
     pub acknowledged_gaps: Vec<String>,
     /// The nodes whose latest requests are not in the access record yet.
@@ -222,6 +229,7 @@ impl Exposure {
             items,
             findings,
             last_serial: evidence.confirmations.last_serial(),
+            keeps: evidence.keeps.clone(),
             acknowledged_gaps: coverage.acknowledged(evidence.since),
             unreachable: coverage.unreachable.clone(),
             gaps: coverage_gaps(coverage, evidence.since),
@@ -269,16 +277,14 @@ pub(super) fn coverage_gaps(coverage: &Coverage, since: Option<Timestamp>) -> Ve
 }
 
 impl People {
-    /// Lists what a person may still know or hold, with every reason why the list may be incomplete. The items in
-    /// `keep` get no step.
+    /// Lists what a person may still know or hold, with every reason why the list may be incomplete.
     pub(super) async fn report(
         &self,
         caller: &Principal,
         (person, names): (&Subject, &Names),
-        keep: &[String],
         audit: &mut AuditContext,
     ) -> Result<Exposure, AppError> {
-        let mut exposure = Box::pin(self.own_report(caller, (person, names), keep, audit)).await?;
+        let mut exposure = Box::pin(self.own_report(caller, (person, names), audit)).await?;
         exposure.gaps.extend(self.other_logins(caller, person).await?);
         exposure.gaps.extend(Box::pin(self.earlier_holder_gaps(caller, (person, names), audit)).await?);
         Ok(exposure)
@@ -289,7 +295,6 @@ impl People {
         &self,
         caller: &Principal,
         (person, names): (&Subject, &Names),
-        keep: &[String],
         audit: &mut AuditContext,
     ) -> Result<Exposure, AppError> {
         let evidence = &self.evidence(names).await?;
@@ -306,11 +311,7 @@ impl People {
         exposure.gaps.extend(certificates::gap(evidence));
         exposure.gaps.extend(person.doubts.iter().map(|doubt| format!("{doubt}; try again later")));
         self.mark_layers(&mut exposure.items)?;
-        let is_kept =
-            |item: &Item| keep.contains(&item.id()) || item.sources.iter().any(|id| keep.contains(id));
-        for item in exposure.items.iter_mut().filter(|item| is_kept(item)) {
-            item.step = Step::Keep;
-        }
+        keep::spare(&mut exposure.items, &exposure.keeps);
         Ok(exposure)
     }
 }

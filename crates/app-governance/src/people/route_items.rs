@@ -68,9 +68,13 @@ impl People {
                 Source::Credential(_, created) => self.credential_item(&created.credential)?,
                 Source::OtherLogin(login) => Some(login_item(login, revocation_step(&route))),
                 Source::Token(token) => Some(token_item(token, &own, revocation_step(&route))),
-                // Disabling the person suspends these routes or cancels the request, and offboarding ends their tokens
-                // and one-time values.
-                Source::Held(..) | Source::Request(..) | Source::OnCall(..) | Source::OneTime(_) => None,
+                // Disabling the person suspends these routes or cancels the request, and offboarding ends their tokens,
+                // leases and one-time values.
+                Source::Held(..)
+                | Source::Request(..)
+                | Source::OnCall(..)
+                | Source::OneTime(_)
+                | Source::Lease(_) => None,
             };
             items.extend(item.map(|item| (item.place.clone(), item)));
         }

@@ -100,6 +100,10 @@ impl Recorded {
         self.store.select(&prefix, |row| if let Row::Account(_, id) = row { Some(id) } else { None })
     }
 
+    pub fn last_use(&self, credential: &Credential) -> Result<Option<Timestamp>, AppError> {
+        Ok(self.credential(credential)?.last_used.map(|at| at.time))
+    }
+
     /// Returns all recorded transfers, oldest first.
     pub fn transfers(&self) -> Result<Vec<Transfer>, AppError> {
         let mut transfers = Vec::new();

@@ -89,6 +89,10 @@ impl QuestionContext<'_> {
                 [own, combined].into_iter().all(|acl| question.decide(acl) != Decision::Denied)
             }
             RouteAccess::Project(project) => self.granting.iter().any(|granting| granting.id == project.id),
+            RouteAccess::Lease(issuer) => question
+                .attempts
+                .iter()
+                .any(|attempt| matches!(attempt, Attempt::Route { path, .. } if path == issuer)),
             RouteAccess::Value(wrapped) => question.attempts.iter().any(|attempt| {
                 matches!(attempt, Attempt::Secret { operation: Operation::Read, .. })
                     && wrapped.is_none_or(|wrapped| attempt.paths().iter().any(|path| path == wrapped))
@@ -103,6 +107,7 @@ impl QuestionContext<'_> {
                 let shared = if is_own { "" } else { ", with which this is shared" };
                 format!("owns the project {}{shared}, and can give anyone access to it", project.folder)
             }
+            Source::Lease(_) => format!("still has {}", route.describe()),
             Source::OneTime(_) => format!("may get its value through {}", route.describe()),
             Source::Held(..)
             | Source::Request(..)

@@ -356,6 +356,7 @@ fn is_own(route: &Route<'_>) -> bool {
         | Source::Credential(..)
         | Source::OtherLogin(_)
         | Source::Token(_)
-        | Source::OneTime(_) => false,
+        | Source::OneTime(_)
+        | Source::Lease(_) => false,
     }
 }

@@ -174,7 +174,10 @@ struct Search<'a> {
 impl Search<'_> {
     fn examine(&mut self, logins: &[&Subject], without: &[IdentityId]) -> Result<(), AppError> {
         let Some(first) = logins.first().filter(|_| !self.is_full()) else { return Ok(()) };
-        let usable = self.review.usable_credentials_of(first, self.records)?;
+        let mut usable = self.review.usable_credentials_of(first, self.records)?;
+        if !self.is_deletion {
+            usable.leases = self.review.leases_of(first, self.records)?;
+        }
         let mut filter = RouteFilter::new(Some(&usable));
         self.omissions.has_gaps |= usable.has_gaps;
         let mut evaluator = RouteEvaluator::new(self.review, self.projects);
@@ -192,7 +195,7 @@ impl Search<'_> {
                     break;
                 }
                 filter.add(&route);
-                let is_wider = self.is_wider(&route, &gives);
+                let is_wider = filter.is_kept(&route) || self.is_wider(&route, &gives);
                 let layer_of = self.layer_of(&route);
                 self.count += 1;
                 (self.found)(KeptRoute { route, access, layer_of, is_wider });
@@ -225,7 +228,7 @@ impl Search<'_> {
                 RouteAccess::Requests { is_default: true, .. } if is_default_free => false,
                 RouteAccess::Requests { own, .. } => !self.loss.includes(own),
                 RouteAccess::Project(_) | RouteAccess::Value(None) => true,
-                RouteAccess::Value(Some(_)) => false,
+                RouteAccess::Value(Some(_)) | RouteAccess::Lease(_) => false,
             })
         };
         match route.source {
@@ -247,6 +250,8 @@ impl Search<'_> {
             Source::Held(_, Origin::Login | Origin::Assigned | Origin::Temporary(_))
             | Source::Request(..)
             | Source::OneTime(_) => exceeds_loss(false),
+            // Production may depend on the account of a service.
+            Source::Lease(lease) => !lease.is_personal,
         }
     }
 

@@ -11,6 +11,7 @@ mod describe;
 mod ending;
 mod filter;
 pub(crate) mod holdings;
+mod keeps;
 mod logins;
 mod members;
 mod names;
@@ -19,6 +20,7 @@ mod usable;
 
 use std::collections::BTreeSet;
 
+use hyperion_vault_app::access::lease_rights::HeldLease;
 use hyperion_vault_app::access::ownership::is_owner;
 use hyperion_vault_core::access_request::AccessRequest;
 use hyperion_vault_core::identity::{Identity, IdentityId, ResolvedEntity, TemporaryGrant};
@@ -29,6 +31,7 @@ use hyperion_vault_core::time::Timestamp;
 pub(super) use access::{RouteAccess, RouteEvaluator};
 pub(crate) use ending::Ending;
 pub(super) use filter::RouteFilter;
+pub(crate) use keeps::{KeepChange, Keeps};
 pub(super) use logins::LinkedLogins;
 pub use members::{GroupMembers, Members};
 pub(crate) use names::Names;
@@ -69,6 +72,8 @@ pub(crate) enum Source<'a> {
     Token(&'a HeldToken),
     /// An unopened share or wrapped response that they created.
     OneTime(&'a OneTime),
+    /// A lease that still works, although its token has lost the right to get it.
+    Lease(&'a HeldLease),
 }
 
 /// Where the holder of a role or policy has it from.
@@ -128,7 +133,8 @@ pub(crate) fn routes<'a>(logins: &[&'a Subject], sources: Sources<'a>) -> Vec<Ro
         let all = credentials
             .chain(usable.logins.iter().map(Source::OtherLogin))
             .chain(usable.tokens.iter().map(Source::Token))
-            .chain(usable.one_time.iter().map(Source::OneTime));
+            .chain(usable.one_time.iter().map(Source::OneTime))
+            .chain(usable.leases.iter().map(Source::Lease));
         found.extend(all.map(|source| Route { holder, source, token: None }));
     }
     found
@@ -156,6 +162,7 @@ impl Route<'_> {
             // new share.
             Source::OtherLogin(_)
             | Source::Token(_)
+            | Source::Lease(_)
             | Source::Held(_, Origin::Login | Origin::Tokens | Origin::Assigned)
             | Source::OnCall(..)
             | Source::Ownership(..) => None,
@@ -169,7 +176,7 @@ impl Route<'_> {
             Source::Ownership(..) | Source::Request(..) | Source::OnCall(..) => self.holder.is_disabled(),
             Source::OtherLogin(login) => login.subject.as_ref().is_some_and(Subject::is_disabled),
             Source::Token(token) => token.is_suspended,
-            Source::Credential(..) | Source::OneTime(_) => false,
+            Source::Credential(..) | Source::OneTime(_) | Source::Lease(_) => false,
         }
     }
 
@@ -192,7 +199,8 @@ impl Route<'_> {
             | Source::Credential(..)
             | Source::Token(_)
             | Source::OtherLogin(_)
-            | Source::OneTime(_) => None,
+            | Source::OneTime(_)
+            | Source::Lease(_) => None,
         }
     }
 }

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use hyperion_vault_api::access::ChangePasswordRequest;
 use hyperion_vault_api::client::Client;
+use hyperion_vault_api::offboarding::RemovalRequest;
 
 use self::confirm::Confirm;
 pub(super) use self::offboarding::describe_exposure;
@@ -29,13 +30,44 @@ pub(super) enum PersonCommand {
     Passwd(Passwd),
 }
 
-/// Refuse a person's logins and tokens until they are enabled again.
+/// Refuse a person's logins until they are enabled again, and end their leases and unopened shares.
+///
+/// The child tokens of their logins are refused too. The named tokens, orphan tokens and secret IDs that they made belong to the
+/// vault, and go on working. If one of those is an admin's, with which they could enable themselves again, the command changes
+/// nothing until you keep or revoke it. `user enable` brings back neither leases nor shares.
 #[derive(Args)]
-#[command(after_help = "Example:
-  hyperion-vault user disable ada")]
+#[command(after_help = "Examples:
+  hyperion-vault user disable ada
+  hyperion-vault user disable ada --revoke-admin-credentials --keep token:backup")]
 pub(super) struct Disable {
     /// A name from `access people`. The auth method can be omitted
     name: String,
+    #[command(flatten)]
+    credentials: AdminCredentials,
+}
+
+#[derive(Args)]
+pub(super) struct AdminCredentials {
+    /// Also revoke the admin tokens, secret IDs and invitations that they made, unless those are kept
+    #[arg(long)]
+    revoke_admin_credentials: bool,
+    /// Keep this credential that they made, now and in later commands. Can be repeated
+    #[arg(long, value_name = "ID")]
+    keep: Vec<String>,
+}
+
+impl AdminCredentials {
+    pub(super) fn request(&self, name: String) -> RemovalRequest {
+        RemovalRequest {
+            name,
+            keep: self.keep.clone(),
+            revoke_admin_credentials: self.revoke_admin_credentials,
+        }
+    }
+
+    pub(super) fn is_given(&self) -> bool {
+        self.revoke_admin_credentials || !self.keep.is_empty()
+    }
 }
 
 /// Accept a disabled person's logins and tokens again, and list the rights that come back.
@@ -69,15 +101,15 @@ pub(super) async fn run(
     let full_name = |name: &str| method.map_or_else(|| name.to_owned(), |method| format!("{method}/{name}"));
     let client = &client.clone().on_person(report_person);
     match command {
-        PersonCommand::Disable(Disable { name }) => {
-            client.set_person_disabled(&full_name(name), true).await.map_err(with_hint)?;
+        PersonCommand::Disable(Disable { name, credentials }) => {
+            client.disable_person(&credentials.request(full_name(name))).await.map_err(with_hint)?;
             say(&format!("disabled {name}"))
         }
         PersonCommand::Enable(Enable { name }) => {
-            client.set_person_disabled(&full_name(name), false).await.map_err(with_hint)?;
+            client.enable_person(&full_name(name)).await.map_err(with_hint)?;
             say(&format!("enabled {name}"))
         }
-        PersonCommand::Offboard(args) => args.run(client, &full_name(&args.name)).await,
+        PersonCommand::Offboard(args) => args.run(client, full_name(&args.name)).await,
         PersonCommand::CleanUp(args) => args.run(client, full_name(&args.name)).await,
         PersonCommand::Confirm(args) => args.run(client, full_name(&args.name)).await,
         PersonCommand::Passwd(Passwd { current_file, new_file }) => {

@@ -10,10 +10,11 @@ use super::access::kept::{EndKept, Loss, Lost};
 use super::details::{self, grants_table};
 use super::invite::{self, InviteUser};
 use super::password::PasswordSource;
-use super::person::{self, PersonCommand};
+use super::person::{self, AdminCredentials, PersonCommand};
 use super::token_flags::{GrantEdits, NewGrants};
 use super::{Confirmation, NOTHING_TO_CHANGE, administer, report, report_person, say, warn};
-use crate::failure::with_hint;
+use crate::failure::{lacks_route, with_hint, with_upgrade_hint};
+use crate::http_status::{DENIED, NOT_FOUND};
 use crate::output::{self, Format, printable, report_error};
 use crate::remote::Remote;
 
@@ -89,7 +90,9 @@ struct ShowUser {
 
 /// Change a user's policies, roles or token limits.
 ///
-/// Removals and restrictions apply to the user's tokens at once. What you add applies from the next login.
+/// Removed roles, policies and addresses, and added `deny` rules, apply at once to the user's logins and their child tokens.
+/// Other additions and a limit on uses apply from the next login, and new lifetimes from the next renewal. Named and orphan
+/// tokens that the user has created keep their rights.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault user edit ada --add-policy billing --remove-role shop")]
@@ -119,13 +122,18 @@ struct ResetPassword {
     format: Format,
 }
 
-/// Delete a user and revoke the user's tokens.
+/// Delete a user, and end the user's logins with their child tokens, leases and unopened shares.
+///
+/// The named tokens, orphan tokens and secret IDs that the user made belong to the vault, and go on working. If one of those is an
+/// admin's, the command changes nothing until you keep or revoke it. Only an admin's token can check that.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault user delete ada --yes")]
 struct DeleteUser {
     /// Username
     name: String,
+    #[command(flatten)]
+    credentials: AdminCredentials,
     #[command(flatten)]
     confirmation: Confirmation,
 }
@@ -289,7 +297,23 @@ async fn reset_password(admin: &Admin, path: &str, args: &ResetPassword) -> anyh
 
 async fn delete(admin: &Admin, path: &str, args: &DeleteUser) -> anyhow::Result<()> {
     let user = Resource::user(path, &args.name)?;
-    args.confirmation.remove(admin, &user, "The user's tokens and web UI sessions will be revoked. To list the secrets that they know, use `user offboard` first.").await?;
+    admin.reject_missing(&user).await?;
+    let warning = format!(
+        "The {user} will be deleted. The user's logins and web UI sessions will be revoked. To list the secrets that they \
+         know, use `user offboard` first."
+    );
+    args.confirmation.require(&warning, user.name())?;
+    let request = args.credentials.request(format!("{}/{}", path.trim_matches('/'), user.name()));
+    match admin.client().prepare_deletion(&request).await {
+        Ok(()) => {}
+        // A help desk may delete users, but cannot see credentials. The previous release lacks the route.
+        Err(error)
+            if !args.credentials.is_given()
+                && (lacks_route(&error) || matches!(error.status(), Some(DENIED | NOT_FOUND))) => {}
+        Err(error) => return Err(with_upgrade_hint(error)),
+    }
+    admin.remove(&user).await?;
+    say(&format!("deleted {user}"))?;
     report_user(path, &user);
     Ok(())
 }

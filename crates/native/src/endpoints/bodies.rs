@@ -33,7 +33,7 @@ pub(super) use hyperion_vault_api::notifications::{
 };
 pub(super) use hyperion_vault_api::offboarding::{
     AcknowledgeRequest, CleanUpReport, CleanUpRequest, ConfirmReport, ConfirmRequest, GapList, Offboarding,
-    SeenInProject,
+    RemovalRequest, SeenInProject,
 };
 pub(super) use hyperion_vault_api::owners::{
     ProjectInvitationRequest, ProjectLoginRequest, ProjectTokenRequest, RevokeCredentialRequest,

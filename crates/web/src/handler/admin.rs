@@ -1,6 +1,7 @@
 //! The pages that manage people, groups, auth methods, mounts, engines and shares. Each change needs the same capabilities
 //! as in the APIs. A page is selected by its query, because names may contain any character.
 
+mod admin_credentials;
 pub(crate) mod auth_entry;
 mod auth_forms;
 pub(crate) mod auth_method;

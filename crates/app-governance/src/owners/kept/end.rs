@@ -1,6 +1,7 @@
 //! Ends one route by which someone still has access, for example by removing them from a group or revoking a token.
 //! [`Ending`] says which change that takes.
 
+use hyperion_vault_app::access::leftovers::{Leftovers, queued_revocation};
 use hyperion_vault_app::access::token_selection::TokenSelection;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
@@ -45,8 +46,12 @@ impl Owners {
                 let command = Command::TakeOneTime(TakeOneTime { fingerprint: *fingerprint });
                 return none_if_missing(self.replica.change(command, audit).await).map(drop);
             }
+            Ending::RevokeLease(lease) => {
+                return Ok(self.replica.change(queued_revocation(lease), audit).await.map(drop)?);
+            }
             _ => {}
         }
+        let before = self.replica.view();
         let plan = |view: &View| {
             // The caller of a `permit` must still manage its project.
             if let Some(permit) = permit {
@@ -61,6 +66,10 @@ impl Owners {
         {
             self.revoke_tokens_with(holder, grant, audit).await?;
         }
+        let ids = ids_of(holder);
+        let is_named = move |token: &TokenProfile| token.entity.is_some_and(|id| ids.contains(&id));
+        let leftovers = Leftovers { replica: &self.replica, grants: &self.settings.grants };
+        Box::pin(leftovers.end_lost(&before, is_named, audit)).await;
         Ok(())
     }
 
@@ -106,7 +115,8 @@ impl Owners {
             Ending::RevokeTokensWith(_)
             | Ending::RevokeServiceToken(_)
             | Ending::EndInvitation(..)
-            | Ending::RemoveOneTime(..) => None,
+            | Ending::RemoveOneTime(..)
+            | Ending::RevokeLease(_) => None,
         };
         Ok(Vec::from_iter(command))
     }
@@ -158,6 +168,7 @@ fn audited(holder: &Subject, ending: &Ending) -> (Action, String) {
         Ending::RevokeTokensWith(_) => (Action::TokenRevoke, holder),
         Ending::RemoveOwner(project) => (Action::ProjectOwners, project.folder.to_string()),
         Ending::RemoveOneTime(accessor, _) => (Action::ShareRevoke, accessor.to_string()),
+        Ending::RevokeLease(lease) => (Action::LeaseRevoke, lease.key.clone()),
         Ending::EndInvitation(mount, user) => (Action::IdentityWrite, format!("person:{mount}/{user}")),
         Ending::Unassign(_)
         | Ending::EndTemporaryGrant(_)

@@ -96,7 +96,7 @@ impl Viewer {
             Source::OtherLogin(_) => {
                 (route.invitee().is_some_and(|user| user.has_role_of(project)), HIDDEN_CREDENTIAL)
             }
-            Source::Token(_) | Source::OneTime(_) => (false, HIDDEN_CREDENTIAL),
+            Source::Token(_) | Source::OneTime(_) | Source::Lease(_) => (false, HIDDEN_CREDENTIAL),
         };
         (!is_visible).then_some(instead)
     }
@@ -113,7 +113,8 @@ impl Viewer {
                 | Source::Ownership(..)
                 | Source::OnCall(..)
                 | Source::Token(_)
-                | Source::OneTime(_) => false,
+                | Source::OneTime(_)
+                | Source::Lease(_) => false,
             },
         }
     }

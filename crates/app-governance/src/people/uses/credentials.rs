@@ -46,6 +46,6 @@ impl UsageSnapshot {
     }
 
     pub(super) fn last_use(&self, credential: &Credential) -> Result<Option<Timestamp>, AppError> {
-        Ok(self.recorded.credential(credential)?.last_used.map(|at| at.time))
+        self.recorded.last_use(credential)
     }
 }

@@ -62,6 +62,10 @@ impl Part {
             .is_none_or(|it| path.starts_with(&it.values) && capability != Capability::List)
     }
 
+    fn has_lease(&self, path: &str) -> bool {
+        [Capability::Read, Capability::Update].into_iter().any(|needed| self.acl.may_permit(path, needed))
+    }
+
     /// Whether a wrapped response from `path` could contain a value that this part covers. `None` stands for unknown
     /// content.
     fn has_value(&self, path: Option<&str>) -> bool {
@@ -126,6 +130,10 @@ impl AccessReview {
                 let labels = loss.parts.iter().filter(can_grant).map(|part| part.label.clone());
                 labels.chain(by_roles.unwrap_or_default()).collect()
             }
+            RouteAccess::Lease(path) if loss.parts.iter().any(|part| part.has_lease(path)) => {
+                vec![format!("a credential from {path}")]
+            }
+            RouteAccess::Lease(_) => Vec::new(),
             RouteAccess::Value(path) if !loss.parts.iter().any(|part| part.has_value(*path)) => Vec::new(),
             RouteAccess::Value(Some(path)) => vec![format!("one response from {path}")],
             RouteAccess::Value(None) => vec!["one value, which the vault cannot see".to_owned()],

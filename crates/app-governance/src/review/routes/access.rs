@@ -32,6 +32,8 @@ pub(in crate::review) enum RouteAccess<'a> {
     /// One wrapped response from this path of the Vault API. `None` means that the content is unknown, and can be any
     /// value.
     Value(Option<&'a str>),
+    /// One credential from this path of a secrets engine.
+    Lease(&'a str),
 }
 
 /// Compiles the ACLs of routes.
@@ -64,6 +66,7 @@ impl<'a> RouteEvaluator<'a> {
                 }
                 return Ok(all);
             }
+            Source::Lease(lease) => Some(RouteAccess::Lease(&lease.path)),
             Source::OneTime(value) => Some(RouteAccess::Value(match value.wrapped_path.as_deref() {
                 Some(path) if self.names_content(path)? => Some(path),
                 Some(_) | None => None,

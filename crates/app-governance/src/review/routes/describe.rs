@@ -4,8 +4,8 @@ use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_core::project_credential::CredentialRow;
 
 use super::{LoginCredential, Membership, Origin, OtherLogin, Route, Source};
-use crate::review::Grant;
 use crate::review::temporary::terms;
+use crate::review::{Grant, leases};
 
 impl Route<'_> {
     /// Returns a noun phrase that can follow "through". Routes that one action ends together, such as all those through
@@ -57,6 +57,7 @@ impl Route<'_> {
             }
             Source::Token(token) => format!("the token {} that they may have", token.name),
             Source::OtherLogin(login) => login.describe(),
+            Source::Lease(lease) => leases::describe(lease),
             Source::OneTime(value) => {
                 let name = match &value.wrapped_path {
                     Some(path) => format!("wrapped response {} from {path}", value.accessor),

@@ -2,6 +2,7 @@
 
 use hyperion_vault_core::access_request::RequestId;
 use hyperion_vault_core::auth::{AuthMethod, AuthName, SettingKind};
+use hyperion_vault_core::engine_row::RowId;
 use hyperion_vault_core::identity::IdentityId;
 use hyperion_vault_core::name::TokenName;
 use hyperion_vault_core::project::Project;
@@ -30,6 +31,7 @@ pub(crate) enum Ending {
     EndInvitation(AuthName, AuthName),
     RemoveSecretId(RemoveSecretId),
     RemoveOneTime(Accessor, TokenFingerprint),
+    RevokeLease(RowId),
 }
 
 impl Route<'_> {
@@ -66,6 +68,7 @@ impl Route<'_> {
                 LoginCredential::SecretId { removal, .. } => Ending::RemoveSecretId(removal.clone()),
             },
             Source::OneTime(value) => Ending::RemoveOneTime(value.accessor, value.fingerprint),
+            Source::Lease(lease) => Ending::RevokeLease(lease.row.clone()),
         })
     }
 }

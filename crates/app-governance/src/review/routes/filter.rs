@@ -5,6 +5,9 @@
 
 use std::collections::BTreeSet;
 
+use hyperion_vault_core::project_credential::CredentialRow;
+
+use super::holdings::id_of;
 use super::{Route, Source, UsableCredentials};
 use crate::record::Credential;
 
@@ -34,6 +37,27 @@ impl<'a> RouteFilter<'a> {
             })
     }
 
+    /// Whether the route is a credential that an admin has decided to keep.
+    pub(in crate::review) fn is_kept(&self, route: &Route<'_>) -> bool {
+        let (id, at) = match route.source {
+            Source::Credential(_, created) => match &created.credential.row {
+                CredentialRow::Token(name) => (Some(format!("token:{name}")), created.credential.created_at),
+                CredentialRow::LoginRole { mount, name, .. } => {
+                    (Some(format!("/auth/{mount}/role/{name}")), created.credential.created_at)
+                }
+            },
+            Source::OtherLogin(login) => (id_of(&login.credential), login.at),
+            Source::Token(token) => (credential(route).as_ref().and_then(id_of), token.at),
+            Source::Held(..)
+            | Source::Ownership(..)
+            | Source::Request(..)
+            | Source::OnCall(..)
+            | Source::OneTime(_)
+            | Source::Lease(_) => return false,
+        };
+        self.usable.zip(id).is_some_and(|(usable, id)| usable.keeps.has(&id, at))
+    }
+
     pub(in crate::review) fn add(&mut self, route: &Route<'_>) {
         self.listed.extend(credential(route));
     }
@@ -48,6 +72,7 @@ fn credential(route: &Route<'_>) -> Option<Credential> {
         | Source::Ownership(..)
         | Source::Request(..)
         | Source::OnCall(..)
-        | Source::OneTime(_) => None,
+        | Source::OneTime(_)
+        | Source::Lease(_) => None,
     }
 }

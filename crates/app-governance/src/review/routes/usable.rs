@@ -10,6 +10,7 @@ mod tokens;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
+use hyperion_vault_app::access::lease_rights::HeldLease;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::one_time::SHARE_PATH;
 use hyperion_vault_core::identity::IdentityId;
@@ -28,6 +29,7 @@ use hyperion_vault_projects::credentials::revocation;
 pub(crate) use logins::{LoginCredential, OtherLogin};
 pub(crate) use tokens::{HeldToken, chain_names, live_token};
 
+use super::Keeps;
 use super::holdings::{Holdings, WRITE_DELAY_MAX, id_of};
 use super::names::{Methods, Names};
 use crate::record::{Confirmation, Credential, PAGE_WAIT, Reader, Recorded, Verdict};
@@ -42,6 +44,9 @@ pub(crate) struct UsableCredentials {
     pub(super) logins: Vec<OtherLogin>,
     pub(super) tokens: Vec<HeldToken>,
     pub(super) one_time: Vec<OneTime>,
+    /// Each report adds the remaining leases that concern it.
+    pub(in crate::review) leases: Vec<HeldLease>,
+    pub keeps: Keeps,
     /// The credentials that the person only may have, and that an admin has confirmed to be of no use to them.
     pub(super) confirmed: BTreeSet<Credential>,
     /// Whether some of the person's credentials may be missing, because the access record is incomplete or a limit was
@@ -96,7 +101,7 @@ impl Records {
         once(&self.methods, || review.methods())
     }
 
-    pub(super) fn token_groups(&self, rows: &dyn Rows) -> Result<&TokenGroups, AppError> {
+    pub(in crate::review) fn token_groups(&self, rows: &dyn Rows) -> Result<&TokenGroups, AppError> {
         once(&self.token_groups, || Ok(TokenGroups::read(rows)?))
     }
 }
@@ -148,6 +153,7 @@ impl AccessReview {
         usable.has_gaps = !coverage.unreachable.is_empty()
             || !coverage.doubts(names.first_access(&records.logins)).is_empty();
         usable.has_gaps |= self.add_subjects(&mut usable.logins)?;
+        usable.keeps = Keeps::load(recorded, &names)?;
         usable.confirmed = usable.confirmed_in(recorded, &names)?;
         // An invitation's link is a share. Omit it, because the invitation is listed itself, unless a gap may have
         // hidden that.

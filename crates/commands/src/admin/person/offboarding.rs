@@ -8,6 +8,7 @@ use hyperion_vault_api::offboarding::{
 };
 use hyperion_vault_core::shell::ShellCommand;
 
+use super::AdminCredentials;
 use super::confirm::verdict_table;
 use crate::admin::Confirmation;
 use crate::failure::with_hint;
@@ -18,12 +19,16 @@ use crate::output::{self, Format, or_dash, printable, report_error, table, whole
 /// The list has the secrets and keys that still have a value that they saw, and the credentials that they created for
 /// services. `user clean-up` then revokes and rotates those. Values that were only edited or deleted stay on the list
 /// until `user confirm`. Exits with 1 if the list is incomplete.
+///
+/// Like `user disable`, it changes nothing until you keep or revoke each admin credential that they made.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault user offboard oidc/ada@example.com")]
 pub(in crate::admin) struct Offboard {
     /// A name from `access people`. The auth method can be omitted
     pub name: String,
+    #[command(flatten)]
+    credentials: AdminCredentials,
     #[command(flatten)]
     strictness: Strictness,
     #[command(flatten)]
@@ -43,9 +48,12 @@ pub(in crate::admin) struct Offboard {
 pub(in crate::admin) struct CleanUp {
     /// A name from `access people`. The auth method can be omitted
     pub name: String,
-    /// Leave this item of the preview alone. Can be repeated
+    /// Leave this item of the preview alone, now and in later commands. Can be repeated
     #[arg(long, value_name = "ITEM")]
     keep: Vec<String>,
+    /// Revoke or rotate this item, although it was kept before. Can be repeated
+    #[arg(long, value_name = "ITEM")]
+    include: Vec<String>,
     /// Show the steps without taking them. This also works before offboarding
     #[arg(long)]
     dry_run: bool,
@@ -78,10 +86,10 @@ impl Strictness {
 }
 
 impl Offboard {
-    pub(super) async fn run(&self, client: &Client, full_name: &str) -> anyhow::Result<()> {
+    pub(super) async fn run(&self, client: &Client, full_name: String) -> anyhow::Result<()> {
         let warning = format!("{} will be disabled, and their tokens, leases and shares revoked.", self.name);
         self.confirmation.require(&warning, &self.name)?;
-        let done = client.offboard(full_name).await.map_err(with_hint)?;
+        let done = client.offboard(&self.credentials.request(full_name)).await.map_err(with_hint)?;
         output::print(&self.format, &done, describe_offboarding)?;
         self.strictness.check(&done.exposure)
     }
@@ -89,16 +97,24 @@ impl Offboard {
 
 impl CleanUp {
     pub(super) async fn run(&self, client: &Client, full_name: String) -> anyhow::Result<()> {
-        let mut request =
-            CleanUpRequest { name: full_name, keep: self.keep.clone(), ..CleanUpRequest::default() };
+        let mut request = CleanUpRequest {
+            name: full_name,
+            keep: self.keep.clone(),
+            include: self.include.clone(),
+            confirm: None,
+        };
         let mut report = client.clean_up_after(&request).await.map_err(with_hint)?;
-        if !self.dry_run && report.exposure.plan.is_some() {
+        let has_steps = report.exposure.plan.is_some();
+        if !self.dry_run && has_steps {
             if !self.confirmation.yes {
                 report_error(&describe(&report.name, &report.exposure));
             }
             self.confirmation
                 .require("The items marked revoke or rotate will stop working as they are.", &self.name)?;
-            request.confirm = report.exposure.plan;
+        }
+        // Even without steps, the server must store what is kept.
+        if !self.dry_run && (has_steps || !self.keep.is_empty() || !self.include.is_empty()) {
+            request.confirm = Some(report.exposure.plan.unwrap_or_default());
             report = client.clean_up_after(&request).await.map_err(with_hint)?;
         }
         output::print(&self.format, &report, describe_clean_up)?;

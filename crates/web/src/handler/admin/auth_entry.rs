@@ -16,6 +16,7 @@ use hyperion_vault_core::user_password::check_length;
 use hyperion_vault_pipeline::Call;
 use serde_json::Value;
 
+use super::admin_credentials::{DELETE, Next};
 use super::auth_forms::{self, GRANTS, LIMITS};
 use super::edits::Edits;
 use super::{kept, links};
@@ -133,7 +134,9 @@ impl Target {
     /// The consequence of deleting the entry.
     fn deletion(&self) -> &'static str {
         match self.kind {
-            SettingKind::User => "Their tokens stop working immediately.",
+            SettingKind::User => {
+                "Their logins, leases and shares end. The tokens that they made for services go on working."
+            }
             SettingKind::Group => "Its members lose its roles and policies immediately.",
             SettingKind::UserMapping => {
                 "The user can still log in, but without its groups, roles and policies."
@@ -202,9 +205,7 @@ async fn handle(
     }
     let list = page.parent.address.clone().unwrap_or_default();
     if form.button("delete").is_some() {
-        call.audit.set_action(Action::LoginSettingDelete, 303);
-        ui.logins.delete(target.entry(&target.mounted(ui)?, user, &target.name), &mut call.audit).await?;
-        return ui.redirect_with_notice(call, &Notice::new(NoticeKind::Deleted, &target.name), &list);
+        return Box::pin(delete(ui, user, target, (page, form), call)).await;
     }
     let edits = Edits::new(&page, form, target.name.is_empty());
     let name = edits.text("name").unwrap_or_else(|| target.name.clone());
@@ -223,6 +224,29 @@ async fn handle(
         }
         Err(error) => page.reject(error, edits, call),
     }
+}
+
+async fn delete(
+    ui: &WebUi,
+    user: &User,
+    target: &Target,
+    (page, form): (AdminPage, &Form),
+    call: &mut Call,
+) -> HandlerResult {
+    call.audit.set_action(Action::LoginSettingDelete, 303);
+    if target.kind == SettingKind::User {
+        let person =
+            ui.people.find_member(&user.principal, &format!("{}/{}", target.method, target.name)).await?;
+        match DELETE.next(ui, user, (&person, form), call).await? {
+            Next::Ask(credentials) => return DELETE.ask(page, &credentials, form, call),
+            Next::Proceed(decision) => {
+                ui.people.prepare_deletion(&user.principal, &person, decision, &mut call.audit).await?;
+            }
+        }
+    }
+    ui.logins.delete(target.entry(&target.mounted(ui)?, user, &target.name), &mut call.audit).await?;
+    let list = page.parent.address.unwrap_or_default();
+    ui.redirect_with_notice(call, &Notice::new(NoticeKind::Deleted, &target.name), &list)
 }
 
 async fn save(

@@ -12,9 +12,11 @@ use hyperion_vault_audit::Action;
 use hyperion_vault_core::auth::SettingKind;
 use hyperion_vault_pipeline::Call;
 
+use super::admin_credentials::{DISABLE, Next, OFFBOARD};
 use super::edits::Edits;
 use super::links::{self, Area};
 use crate::failure::{HandlerError, HandlerResult};
+use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::handler::access::{permissions, wording};
 use crate::notice::{Notice, NoticeKind};
@@ -113,7 +115,7 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
         if !person.is_disabled() {
             page.add_action(
                 ("disable", "Disable"),
-                "Their sign-ins and tokens are refused until you enable them.",
+                "Their sign-ins are refused until you enable them. Their leases and unopened shares end for good.",
             );
         }
         let effect = "This disables them, ends their tokens, leases and shares, and lists what they still know or hold.";
@@ -154,18 +156,14 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
         return ui.redirect_with_notice(call, &notice, &links::tab_address("people"));
     }
     if form.button("offboard").is_some() {
-        call.audit.set_action(Action::PersonOffboard, 200);
-        let offboarded = ui.people.offboard(&user.principal, &person, &mut call.audit).await?;
-        offboarding::report(&mut page, &offboarded)?;
-        page.blocks.extend(super::notices::take());
-        return page.respond(call);
+        return Box::pin(offboard(ui, &user, (&person, &form), page, call)).await;
     }
     if verdicts::is_submitted(&form) {
         call.audit.set_action(Action::PersonConfirm, 200);
         verdicts::submit(ui, &user, (&person, &form), &mut page, call).await?;
         return page.respond(call);
     }
-    if form.button("preview").or(form.button("clean_up")).is_some() {
+    if offboarding::is_submitted(&form) {
         call.audit.set_action(Action::PersonCleanUp, 200);
         offboarding::clean_up(ui, &user, (&person, &form), &mut page, call).await?;
         return page.respond(call);
@@ -175,8 +173,30 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
         ui.people.enable(&user.principal, &person, &mut call.audit).await?;
         NoticeKind::Enabled
     } else {
-        ui.people.set_disabled(&user.principal, &person, true, &mut call.audit).await?;
+        let decision = match DISABLE.next(ui, &user, (&person, &form), call).await? {
+            Next::Ask(credentials) => return DISABLE.ask(page, &credentials, &form, call),
+            Next::Proceed(decision) => decision,
+        };
+        ui.people.disable(&user.principal, &person, decision, &mut call.audit).await?;
         NoticeKind::Disabled
     };
     ui.redirect_with_notice(call, &Notice::new(done, person.label()), &page.address)
+}
+
+async fn offboard(
+    ui: &WebUi,
+    user: &User,
+    (person, form): (&Subject, &Form),
+    mut page: AdminPage,
+    call: &mut Call,
+) -> HandlerResult {
+    call.audit.set_action(Action::PersonOffboard, 200);
+    let decision = match OFFBOARD.next(ui, user, (person, form), call).await? {
+        Next::Ask(credentials) => return OFFBOARD.ask(page, &credentials, form, call),
+        Next::Proceed(decision) => decision,
+    };
+    let offboarded = ui.people.offboard(&user.principal, person, decision, &mut call.audit).await?;
+    offboarding::report(&mut page, &offboarded)?;
+    page.blocks.extend(super::notices::take());
+    page.respond(call)
 }

@@ -2,7 +2,7 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::people::{
-    CleanUp, CleanedUp, Exposure, Item, Offboarded, OffboardingResult, Place, State,
+    CleanUp, CleanedUp, Exposure, Item, KeepRequest, Offboarded, OffboardingResult, Place, State,
 };
 use hyperion_vault_app_governance::review::Subject;
 use hyperion_vault_pipeline::Call;
@@ -12,6 +12,7 @@ use crate::display::pluralize;
 use crate::failure::sentence;
 use crate::form::Form;
 use crate::frontend::WebUi;
+use crate::handler::admin::admin_credentials::exception;
 use crate::handler::admin::gaps;
 use crate::response::secret_url;
 use crate::session::User;
@@ -30,10 +31,14 @@ pub(super) fn report(page: &mut AdminPage, done: &Offboarded) -> Result<(), AppE
         let certificates = pluralize(done.revoked_certificates, "SSH certificate");
         page.blocks.push(Block::Text(format!("Added to the revocation list: {certificates}.")));
     }
-    show(page, &done.exposure, &[], true)
+    show(page, &done.exposure, true)
 }
 
-/// The value of the button has one line for each kept item. That of `clean_up` begins with the previewed plan.
+pub(super) fn is_submitted(form: &Form) -> bool {
+    ["preview", "keep", "include", "clean_up"].into_iter().any(|name| form.button(name).is_some())
+}
+
+/// The value of `clean_up` is the previewed plan, and that of `keep` or `include` is an item.
 pub(super) async fn clean_up(
     ui: &WebUi,
     user: &User,
@@ -41,10 +46,15 @@ pub(super) async fn clean_up(
     page: &mut AdminPage,
     call: &mut Call,
 ) -> Result<(), AppError> {
-    let mut lines = form.button("clean_up").unwrap_or_default().lines();
-    let confirmed = lines.next();
-    let keep: Vec<_> = lines.chain(form.text("preview").lines()).map(str::to_owned).collect();
-    let request = CleanUp { person, keep: &keep, confirmed, client: call.client };
+    let [keep, include] =
+        ["keep", "include"].map(|name| Vec::from_iter(form.button(name).map(str::to_owned)));
+    if !keep.is_empty() || !include.is_empty() {
+        let request = KeepRequest { keep: &keep, include: &include };
+        let exposure = Box::pin(ui.people.keep(&user.principal, person, request, &mut call.audit)).await?;
+        return show(page, &exposure, person.is_disabled());
+    }
+    let confirmed = form.button("clean_up");
+    let request = CleanUp { person, keep: KeepRequest::default(), confirmed, client: call.client };
     let CleanedUp { steps, exposure } = ui.people.clean_up(&user.principal, request, &mut call.audit).await?;
     let rows = steps.iter().map(|(item, result)| {
         let result = match result {
@@ -62,15 +72,10 @@ pub(super) async fn clean_up(
             ..Table::default()
         }));
     }
-    show(page, &exposure, &keep, person.is_disabled())
+    show(page, &exposure, person.is_disabled())
 }
 
-pub(super) fn show(
-    page: &mut AdminPage,
-    exposure: &Exposure,
-    keep: &[String],
-    is_disabled: bool,
-) -> Result<(), AppError> {
+pub(super) fn show(page: &mut AdminPage, exposure: &Exposure, is_disabled: bool) -> Result<(), AppError> {
     let result = exposure.result();
     let headline = format!("Result: {}.", result.label());
     page.blocks.push(if result == OffboardingResult::Settled {
@@ -79,9 +84,9 @@ pub(super) fn show(
         Block::Warning(headline)
     });
     name_gaps(page, exposure);
-    list(page, exposure, keep);
+    list(page, exposure);
     if is_disabled {
-        offer_clean_up(page, exposure, keep);
+        offer_clean_up(page, exposure);
     }
     verdicts::list(page, &exposure.findings)?;
     page.blocks.push(Block::Text(sentence(Exposure::CAVEAT)));
@@ -101,7 +106,7 @@ fn name_gaps(page: &mut AdminPage, exposure: &Exposure) {
     }
 }
 
-fn list(page: &mut AdminPage, exposure: &Exposure, keep: &[String]) {
+fn list(page: &mut AdminPage, exposure: &Exposure) {
     let [mut secrets, mut credentials, mut harmless] = [Vec::new(), Vec::new(), Vec::new()];
     for item in &exposure.items {
         let rows = match item.place {
@@ -123,7 +128,7 @@ fn list(page: &mut AdminPage, exposure: &Exposure, keep: &[String]) {
             step,
             Link::plain(item.advice()).styled(LinkStyle::Message),
         ];
-        let action = exception(item, keep);
+        let action = exception(item).filter(|_| item.is_kept || item.is_planned());
         let cells = cells.into_iter().map(|cell| vec![cell]).chain(action.is_none().then(Vec::new)).collect();
         rows.push(Row { cells, action });
     }
@@ -145,7 +150,7 @@ fn list(page: &mut AdminPage, exposure: &Exposure, keep: &[String]) {
     }
 }
 
-fn offer_clean_up(page: &mut AdminPage, exposure: &Exposure, keep: &[String]) {
+fn offer_clean_up(page: &mut AdminPage, exposure: &Exposure) {
     let count = |step, noun| {
         pluralize(exposure.items.iter().filter(|item| item.step_name() == step).count() as u64, noun)
     };
@@ -153,7 +158,7 @@ fn offer_clean_up(page: &mut AdminPage, exposure: &Exposure, keep: &[String]) {
         Confirmed {
             label: "Revoke and rotate",
             name: "clean_up",
-            value: [&[plan], keep].concat().join("\n"),
+            value: plan,
             question: format!(
                 "Revoke {} and rotate {}?",
                 count("revoke", "credential"),
@@ -164,23 +169,6 @@ fn offer_clean_up(page: &mut AdminPage, exposure: &Exposure, keep: &[String]) {
                     .to_owned(),
         }
     }));
-}
-
-/// Returns the button that previews the steps again, without this item or with it.
-fn exception(item: &Item, keep: &[String]) -> Option<Confirmed> {
-    let id = item.id();
-    let is_kept = keep.contains(&id);
-    let kept: Vec<_> =
-        keep.iter().filter(|other| **other != id).chain((!is_kept).then_some(&id)).cloned().collect();
-    let label = if is_kept { "Include" } else { "Keep" };
-    (is_kept || item.is_planned()).then(|| Confirmed {
-        label,
-        name: "preview",
-        value: kept.join("\n"),
-        question: format!("{label} {id}?"),
-        consequence: "This changes only the list. An item that you keep is neither revoked nor rotated."
-            .to_owned(),
-    })
 }
 
 fn link(item: &Item) -> Link {

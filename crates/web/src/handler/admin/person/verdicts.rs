@@ -45,7 +45,7 @@ pub(super) async fn submit(
     let done = ui.people.confirm(&user.principal, person, (selection, plan), &mut call.audit).await?;
     let verb = if selection.is_undo { "Reopened" } else { "Confirmed" };
     page.blocks.push(Block::Text(format!("{verb} {}.", pluralize(done.selected.len() as u64, "verdict"))));
-    offboarding::show(page, &done.exposure, &[], person.is_disabled())
+    offboarding::show(page, &done.exposure, person.is_disabled())
 }
 
 pub(super) fn list(page: &mut AdminPage, findings: &[Finding]) -> Result<(), AppError> {
