@@ -111,6 +111,7 @@ const SUCCESSES: [Step; 138] = [
     (Caller::Admin, "POST /v1/admin/people/enable", r#"{"name": "ada"}"#, 404, "person.enable", "ada", 0),
     (Caller::Admin, "POST /v1/admin/people/link", r#"{"name": "ada", "other": "bob"}"#, 404, "identity.merge", "ada", 0),
     (Caller::Admin, "POST /v1/admin/people/offboard", r#"{"name": "ada"}"#, 404, "person.offboard", "ada", 0),
+    (Caller::Admin, "POST /v1/admin/people/prepare-deletion", r#"{"name": "ada"}"#, 404, "person.clean_up", "ada", 0),
     (Caller::Admin, "POST /v1/admin/people/confirm", r#"{"name": "ada"}"#, 404, "person.confirm", "ada", 0),
     (Caller::Admin, "GET /v1/admin/access/gaps", "", 200, "access.review", "", 0),
     (Caller::Admin, "POST /v1/admin/access/gaps", r#"{"ids": []}"#, 400, "access.gap_acknowledge", "", 0),

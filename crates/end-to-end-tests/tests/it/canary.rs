@@ -431,7 +431,9 @@ async fn people(run: &mut Run) {
         let request = run.request(Method::POST, "/v1/account/password").json(&change);
         run.send_public(request.bearer_auth(login["auth"]["client_token"].as_str().unwrap()), status).await;
     }
-    for (action, status) in [("disable", 204), ("enable", 204), ("offboard", 200), ("clean-up", 200)] {
+    for (action, status) in
+        [("disable", 204), ("enable", 204), ("prepare-deletion", 204), ("offboard", 200), ("clean-up", 200)]
+    {
         run.send_public(post(run, &format!("/v1/admin/people/{action}"), json!({"name": "ada"})), status)
             .await;
     }

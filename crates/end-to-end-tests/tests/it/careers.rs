@@ -1,12 +1,14 @@
 //! Plays random careers against OpenLDAP and an OIDC provider. It checks offboarding and the guards by trying every
 //! credential and reading every secret, after the audit log has dropped the whole career. `teams.rs` keeps the log, and
 //! rebuilds the rights of several people from it. `routes.rs` checks the reports on someone who loses access and stays.
+//! `leavers.rs` tries the leases, shares and admin tokens of someone who was removed.
 //!
 //! `cargo xtask soak careers` plays more. Set `VAULT_TEST_SEED` to the printed seed to repeat one.
 
 mod company;
 mod edited_values;
 mod help_desk;
+mod leavers;
 mod ledger;
 mod routes;
 mod single_sign_on;
@@ -98,8 +100,11 @@ async fn career(slapd: &Slapd, issuer: &Issuer, seed: u64) {
     assert!(!company.can_begin_login().await, "{way:?}: they can still log in");
     wallet.expect_named(&company, &report).await;
 
-    let preview = company.about_them("POST admin/people/clean-up", json!({})).await;
-    let confirmed = json!({"confirm": preview["exposure"]["plan"]});
+    let kept = report["exposure"]["items"].as_array().unwrap().iter().filter(|item| item["step"] == "keep");
+    let kept = Vec::from_iter(kept.map(|item| &item["id"]));
+    let preview = company.about_them("POST admin/people/clean-up", json!({"include": kept})).await;
+    let confirmed =
+        json!({"include": kept, "confirm": preview["exposure"]["plan"].as_str().unwrap_or_default()});
     let done = company.about_them("POST admin/people/clean-up", confirmed).await;
     assert!(done["exposure"]["plan"].is_null(), "steps remain after the clean-up: {done}");
     wallet.expect_named(&company, &done).await;
@@ -121,9 +126,25 @@ async fn restore_any(company: &Company<'_>, backups: &[String], rng: &mut Rng) {
 async fn offboard(company: &Company<'_>) -> Value {
     company.link_sign_on().await;
     // This gives their alias its current name, and so displaces its earlier holder.
-    company.about_them("POST admin/people/disable", json!({})).await;
+    keeping_admin_credentials(company, "POST admin/people/disable").await;
     company.tell_predecessors_apart().await;
-    let report = company.about_them("POST admin/people/offboard", json!({})).await;
+    let report = keeping_admin_credentials(company, "POST admin/people/offboard").await;
     assert_eq!(report["exposure"]["gaps"], json!([]));
     report
+}
+
+/// Keeps what each refusal names, which leaves it for the report and the clean-up.
+async fn keeping_admin_credentials(company: &Company<'_>, line: &str) -> Value {
+    let mut keep = Vec::new();
+    loop {
+        let refusal = match company.try_about_them(line, json!({"keep": keep})).await {
+            Ok(response) => return response,
+            Err(refusal) => refusal,
+        };
+        let is_id =
+            |word: &&str| ["token:", "secret-id:", "/auth/"].iter().any(|start| word.starts_with(start));
+        let named = Vec::from_iter(refusal.split(' ').filter(is_id).map(str::to_owned));
+        assert!(refusal.contains("was NOT") && named.iter().any(|id| !keep.contains(id)), "{refusal}");
+        keep.extend(named);
+    }
 }

@@ -92,6 +92,7 @@ fn granted(route: &Route) -> u16 {
         | Endpoint::ProjectProblems
         | Endpoint::LinkPeople
         | Endpoint::ConfirmVerdicts
+        | Endpoint::PrepareDeletion
         | Endpoint::CleanUpAfter => 404,
         Endpoint::Restore => 415,
         _ => route.success,
@@ -360,6 +361,7 @@ impl Matrix {
             | Endpoint::EnablePerson
             | Endpoint::OffboardPerson
             | Endpoint::ConfirmVerdicts
+            | Endpoint::PrepareDeletion
             | Endpoint::CleanUpAfter => (path(""), json!({"name": name})),
             Endpoint::InvitePerson => (path(""), json!({"name": name})),
             Endpoint::CreatePreview | Endpoint::DeletePreview => {

@@ -334,7 +334,7 @@ async fn offboarding_lists_a_misdated_token() {
     jump(&mut vault, AHEAD).await;
     reboot(&mut vault, RIGHT);
     let login = post(&vault, "auth/userpass/login/ada", json!({"password": password})).await;
-    let token = json!({"name": "spare-key", "role": "admin"});
+    let token = json!({"name": "spare-key", "policies": ["default"]});
     let request = vault.request(Method::POST, "/v1/tokens").json(&token);
     crate::vault::expect(request.bearer_auth(login["auth"]["client_token"].as_str().unwrap()), 201).await;
     let report = post(&vault, "admin/people/offboard", json!({"name": "ada"})).await;

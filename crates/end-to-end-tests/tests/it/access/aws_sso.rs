@@ -86,7 +86,7 @@ async fn offboards_one_person_in_every_permission_set() {
         &vault,
         &log_in(&vault, "OpsXada", 200).await,
         "tokens",
-        json!({"name": "left", "role": "admin"}),
+        json!({"name": "left", "policies": ["default"]}),
         201,
     )
     .await;

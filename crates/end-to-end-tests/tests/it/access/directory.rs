@@ -72,7 +72,7 @@ async fn follows_a_renamed_account_and_not_the_next_holder_of_its_name() {
     let issue = async |name: &str, token: &str| {
         let login =
             log_in(&vault, "ldap/login/bob", json!({"password": format!("password-of-{name}")})).await;
-        post_as(&vault, &login, "tokens", json!({"name": token, "role": "admin"}), 201).await;
+        post_as(&vault, &login, "tokens", json!({"name": token, "policies": ["default"]}), 201).await;
         login
     };
     let first = issue("bob", "of-the-first").await;

@@ -64,13 +64,15 @@ async fn follows_tokens_and_secret_ids_through_every_generation() {
     let mut expected = Vec::from_iter(ids.iter().map(|id| format!("{id} current revoke")));
     expected.push("/secret/read-later current manual".to_owned());
     expected.sort();
-    let report = offboard(&vault).await;
+    let made = &ids[2..];
+    post(&vault, "admin/people/offboard", json!({"name": "ada", "keep": made})).await;
+    let report = post(&vault, CLEAN_UP, json!({"name": "ada", "include": made})).await;
     let mut listed = items(&report);
     listed.sort();
     assert_eq!(listed, expected);
 
     // Keeping a service's credential keeps its tokens, but not the credentials that outlive them.
-    let kept = items(&preview(&vault, json!([ids[4]])).await);
+    let kept = items(&post(&vault, CLEAN_UP, json!({"name": "ada", "include": ids[2..4]})).await);
     assert!(
         kept.contains(&format!("{} current keep", ids[0]))
             && kept.contains(&"token:last current revoke".to_owned()),
@@ -78,7 +80,12 @@ async fn follows_tokens_and_secret_ids_through_every_generation() {
     );
     // The service logs in again, and the plan is still valid.
     let later = job(&hers).await;
-    let done = post(&vault, CLEAN_UP, json!({"name": "ada", "confirm": report["exposure"]["plan"]})).await;
+    let done = post(
+        &vault,
+        CLEAN_UP,
+        json!({"name": "ada", "include": made, "confirm": report["exposure"]["plan"]}),
+    )
+    .await;
     assert!(done["steps"].as_array().unwrap().iter().all(|step| step["error"].is_null()), "{done}");
     assert_eq!(items(&done), ["/secret/read-later current manual"]);
     for token in [second, login, last, child, later] {
@@ -123,7 +130,14 @@ async fn lists_the_passwords_that_they_set_and_what_was_made_with_them() {
         "/auth/userpass/users/kept current manual",
         "token:spare unverified manual",
     ];
-    assert_eq!(items(&offboard(&vault).await), expected);
+    assert_eq!(items(&preview(&vault, json!([])).await), expected);
+
+    // An emergency does not wait for a password, which the vault cannot replace.
+    let request = json!({"name": "ada", "revoke_admin_credentials": true});
+    let failure = post_as(&vault, ADMIN, "admin/people/disable", request, 409).await.to_string();
+    assert!(failure.contains("is disabled") && failure.contains("users/kept"), "{failure}");
+    assert!(!failure.contains("users/changed") && !failure.contains("token:spare"), "{failure}");
+    assert_eq!(status(&vault, &ada, "tokens").await, 403);
 }
 
 /// Regression test: the report said that there was no secret to change.
@@ -224,13 +238,14 @@ async fn a_new_cluster_knows_who_created_the_restored_credentials() {
     let copy = start();
     assert_eq!(restore(&copy, "", backup(&vault).await).await.status(), 204);
     issue(&copy, ADMIN, "from-after").await;
-    let report = offboard(&copy).await;
+    let request = json!({"name": "ada", "keep": ["token:from-before"]});
+    let report = post(&copy, "admin/people/offboard", request).await;
     let mut expected = [
         "token:from-before".to_owned(),
         format!("token:{}", orphan["auth"]["accessor"].as_str().unwrap()),
         format!("secret-id:{}", secret_id["data"]["secret_id_accessor"].as_str().unwrap()),
     ]
-    .map(|id| format!("{id} current revoke"));
+    .map(|id| format!("{id} current {}", if id == "token:from-before" { "keep" } else { "revoke" }));
     expected[..2].sort();
     assert_eq!(items(&report), expected);
     assert!(report["exposure"]["gaps"].to_string().contains("complete only since"), "{report}");
@@ -249,7 +264,7 @@ async fn follows_a_token_that_was_reissued_many_times() {
         vault.expect(reqwest::Method::DELETE, "/v1/tokens/deploy", Value::Null, 204).await;
         issue(&vault, &ada, "deploy").await;
     }
-    let listed = items(&offboard(&vault).await);
+    let listed = items(&preview(&vault, json!([])).await);
     for id in ["/secret/db ", "token:kept "] {
         assert!(listed.iter().any(|item| item.starts_with(id)), "{id}: {listed:?}");
     }

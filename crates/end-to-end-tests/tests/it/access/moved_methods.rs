@@ -102,7 +102,7 @@ async fn offboarding_follows_a_person_and_spares_their_namesake() {
         put_secret(&vault, name).await;
     }
     get_as(&vault, &ada, "secrets/before").await;
-    post_as(&vault, &ada, "tokens", json!({"name": "hers", "role": "admin"}), 201).await;
+    post_as(&vault, &ada, "tokens", json!({"name": "hers", "policies": ["default"]}), 201).await;
     for name in ["bob", "eve"] {
         post_as(&vault, &ada, &format!("auth/userpass/users/{name}"), json!({"password": "known"}), 204)
             .await;

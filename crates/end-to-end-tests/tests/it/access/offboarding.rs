@@ -283,7 +283,8 @@ async fn clean_up_revokes_exactly_the_previewed_credentials() {
     vault.expect(Method::DELETE, "/v1/tokens/reused", Value::Null, 204).await;
     let reused = issue(ADMIN, "reused").await;
 
-    let request = |confirm: &Value| json!({"name": "ada", "keep": ["token:kept"], "confirm": confirm});
+    let include = ["token:doomed", "token:own"];
+    let request = |confirm: &Value| json!({"name": "ada", "keep": ["token:kept"], "include": include, "confirm": confirm});
     let preview = post_as(&vault, &own, CLEAN_UP, request(&Value::Null), 200).await;
     let id = format!("secret-id:{} current revoke", hers["secret_id_accessor"].as_str().unwrap());
     assert_eq!(
@@ -292,7 +293,8 @@ async fn clean_up_revokes_exactly_the_previewed_credentials() {
     );
     let plan = &preview["exposure"]["plan"];
     post_as(&vault, &own, CLEAN_UP, request(plan), 409).await;
-    let other_plan = offboard(&vault).await["exposure"]["plan"].take();
+    let keep_all = json!({"name": "ada", "keep": ["token:doomed", "token:kept", "token:own"]});
+    let other_plan = post(&vault, "admin/people/offboard", keep_all).await["exposure"]["plan"].take();
     post_as(&vault, &own, CLEAN_UP, request(&other_plan), 409).await;
     post_as(&vault, &own, CLEAN_UP, json!({"name": "ada", "keep": ["kept"]}), 400).await;
     assert_eq!(status(&vault, &doomed, "tokens").await, 200);

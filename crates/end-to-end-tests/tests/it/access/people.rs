@@ -20,7 +20,7 @@ async fn offboarding_revokes_tokens_and_lists_unchanged_secrets() {
         assert_eq!(status(&vault, &ada, path).await, 200, "{path}");
     }
     post_as(&vault, &ada, "batch/secrets", json!({"names": ["batch"]}), 200).await;
-    post_as(&vault, &ada, "tokens", json!({"name": "left-behind", "role": "admin"}), 201).await;
+    post_as(&vault, &ada, "tokens", json!({"name": "left-behind", "policies": ["default"]}), 201).await;
     let child =
         post_as(&vault, &ada, "auth/token/create", json!({}), 200).await["auth"]["client_token"].take();
     post_as(&vault, &ada, "admin/people/offboard", json!({"name": "ada"}), 400).await;
@@ -58,7 +58,8 @@ async fn offboarding_follows_moves_and_finds_orphans_and_shares() {
     post(&vault, "secrets/known/copy", json!({"to": "earlier"})).await;
     let ada = user(&vault, "ada", json!({"token_roles": "admin"})).await;
     assert_eq!(status(&vault, &ada, "secrets/known").await, 200);
-    let orphan = post_as(&vault, &ada, "auth/token/create-orphan", json!({}), 200).await;
+    let orphan =
+        post_as(&vault, &ada, "auth/token/create-orphan", json!({"policies": ["default"]}), 200).await;
     let code = post_as(&vault, &ada, "shares", json!({"value": "v"}), 201).await["code"].take();
     for (path, to) in [("known/copy", "copied"), ("known/move", "moved"), ("other/move", "known")] {
         post(&vault, &format!("secrets/{path}"), json!({"to": to})).await;

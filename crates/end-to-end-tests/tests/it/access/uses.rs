@@ -48,7 +48,7 @@ async fn a_deleted_user_is_offboarded_after_the_log_has_rotated() {
     put_secret(&vault, "busy").await;
     let ada = user(&vault, "ada", json!({"token_roles": "admin"})).await;
     get_as(&vault, &ada, "secrets/db").await;
-    post_as(&vault, &ada, "tokens", json!({"name": "deploy", "role": "admin"}), 201).await;
+    post_as(&vault, &ada, "tokens", json!({"name": "deploy", "policies": ["default"]}), 201).await;
     let entity = get_as(&vault, &ada, "auth/token/lookup-self").await["data"]["entity_id"].take();
     rotate_log_away(&vault, ADMIN, "busy").await;
     for path in [

@@ -205,14 +205,18 @@ impl<'a> Company<'a> {
     }
 
     /// Makes a request about them by their current name, which the vault may not have seen yet, or know as someone else's.
-    pub(super) async fn about_them(&self, line: &str, mut body: Value) -> Value {
+    pub(super) async fn about_them(&self, line: &str, body: Value) -> Value {
+        self.try_about_them(line, body).await.unwrap()
+    }
+
+    pub(super) async fn try_about_them(&self, line: &str, mut body: Value) -> Result<Value, String> {
         body["name"] = json!(format!("ldap/{}", self.name));
         match self.call(ADMIN, line, body.clone()).await {
             Err(error) if error.contains("ambiguous") => {
                 body["name"] = json!(format!("ldap/{}~new", self.name));
-                self.admin(line, body).await
+                self.call(ADMIN, line, body).await
             }
-            result => result.unwrap(),
+            result => result,
         }
     }
 

@@ -129,7 +129,8 @@ impl Wallet {
         for (name, token) in &self.others {
             let item = items.iter().find(|item| item["id"] == format!("token:{name}"));
             if company.call(token, LOOK_UP, Value::Null).await.is_ok() {
-                assert!(item.is_none_or(|item| item["step"] == "manual"), "{name} is not theirs: {report:#}");
+                let is_spared = |item: &Value| item["step"] == "manual" || item["step"] == "keep";
+                assert!(item.is_none_or(is_spared), "{name} is not theirs: {report:#}");
             }
         }
     }

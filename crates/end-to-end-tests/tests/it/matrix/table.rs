@@ -42,6 +42,7 @@ pub(super) const TABLE: [(&str, Access); 138] = [
     ("POST /v1/admin/people/enable", Access::Admin),
     ("POST /v1/admin/people/link", Access::Admin),
     ("POST /v1/admin/people/offboard", Access::Admin),
+    ("POST /v1/admin/people/prepare-deletion", Access::Admin),
     ("POST /v1/admin/people/clean-up", Access::Admin),
     ("POST /v1/admin/people/confirm", Access::Admin),
     ("GET /v1/admin/access/gaps", Access::Admin),

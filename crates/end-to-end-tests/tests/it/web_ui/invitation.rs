@@ -202,7 +202,7 @@ async fn clean_up_ends_a_link_sent_with_a_named_token() {
     let login = log_in(&vault, "grace", &password, 200).await;
     with_token(login["auth"]["client_token"].as_str().unwrap(), "token create own --role admin --out own");
     let link = with_token(fs::read_to_string(vault.home().join("own")).unwrap().trim(), "user invite ada");
-    cli(&vault, "user offboard grace --yes", 0, "invitation");
+    cli(&vault, "user offboard grace --yes --keep token:own", 0, "invitation");
     cli(&vault, "user clean-up grace --yes", 0, "");
     assert_eq!(submit(&vault, &link, None).await, 404);
 }

@@ -51,7 +51,10 @@ fn reports_conditions_counts_and_steps() {
     cli.piped("user create ada --role admin", "password", 0, "created");
     let token = cli.piped("write auth/userpass/login/ada password=- --field token", "password", 0, "");
     let ada = Cli { token: token.trim().to_owned(), ..cli.clone() };
-    let left = Cli { token: ada.ok("write auth/token/create-orphan ttl=1h --field token"), ..cli.clone() };
+    let left = Cli {
+        token: ada.ok("write auth/token/create-orphan policies=default ttl=1h --field token"),
+        ..cli.clone()
+    };
     cli.ok("backup before.backup");
     cli.expect("restore before.backup --dry-run", 0, "service tokens: 0 added, 0 changed, 1 removed");
     cli.expect("lease revoke auth/userpass --prefix --yes", 0, "revoked 1 token below auth/userpass");
