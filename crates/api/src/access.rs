@@ -135,7 +135,7 @@ pub struct AccessHolder {
     pub members: Vec<String>,
 }
 
-/// `POST /v1/admin/people/disable`, `enable` and `offboard`.
+/// `POST /v1/admin/people/enable`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

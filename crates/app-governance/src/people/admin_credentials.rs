@@ -27,7 +27,7 @@ const ROUNDS_MAX: usize = 4;
 const NAMED_MAX: usize = 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Removal {
+pub(super) enum Removal {
     Disable,
     Offboard,
     /// The deletion of their user.
