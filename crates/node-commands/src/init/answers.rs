@@ -13,7 +13,7 @@ use hyperion_vault_server::config::settings_table::{
 use hyperion_vault_server::preflight;
 
 use super::args::{InitArgs, parse_admin, parse_host};
-use super::bundle::BACKUP_PLACES;
+use super::bundle::{BACKUP_PLACES, local_backups};
 use super::draft::Draft;
 use super::layout::{Layout, absolute};
 use super::questions::{ask, repeat};
@@ -72,11 +72,7 @@ pub(super) async fn collect(args: &mut InitArgs, layout: &Layout) -> anyhow::Res
     if args.is_new_vault() {
         draft.set(READ_AUTH.name, "token");
         draft.set_default(SERVE_CLIENT.name, "true");
-        // Join files and the kit pass this on, so that all nodes agree.
-        draft.set_default(AUDIT_ARCHIVE.name, "true");
-        if draft.flag(AUDIT_ARCHIVE.name) == Some(true) {
-            draft.notes.push(ARCHIVE_NOTE.to_owned());
-        }
+        audit_archive(layout, &mut draft);
         if args.admin.is_none() {
             args.admin = Some(repeat("--admin", ADMIN, parse_admin)?);
         }
@@ -86,6 +82,17 @@ pub(super) async fn collect(args: &mut InitArgs, layout: &Layout) -> anyhow::Res
     }
     conclude(args, layout, &mut draft)?;
     Ok(draft)
+}
+
+/// Join files and the kit pass the setting on, so that all nodes agree.
+fn audit_archive(layout: &Layout, draft: &mut Draft) {
+    // An archive has no size limit, so in the data directory it would fill the disk and stop the node.
+    if local_backups(layout, draft).is_none() {
+        draft.set_default(AUDIT_ARCHIVE.name, "true");
+    }
+    if draft.flag(AUDIT_ARCHIVE.name) == Some(true) {
+        draft.notes.push(ARCHIVE_NOTE.to_owned());
+    }
 }
 
 /// Checks that no other answer has overridden a --set, and gives the settings the form in which they are written.

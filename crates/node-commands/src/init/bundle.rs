@@ -75,7 +75,7 @@ pub(super) fn content_of(layout: &Layout, node: &Draft, path: &Path) -> anyhow::
 }
 
 /// The backup directory relative to the data directory, if it is inside.
-fn local_backups<'a>(layout: &Layout, node: &'a Draft) -> Option<&'a Path> {
+pub(super) fn local_backups<'a>(layout: &Layout, node: &'a Draft) -> Option<&'a Path> {
     Path::new(node.get(table::BACKUP_DIR.name)?)
         .strip_prefix(node.get(table::DATA_DIR.name).map_or(layout.data.as_path(), Path::new))
         .ok()

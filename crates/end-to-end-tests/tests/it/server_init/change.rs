@@ -39,6 +39,7 @@ async fn changes_a_running_node_and_undoes_it() {
     machine.write("vault.env", "# ours\nOUR_PIN='1234-5678'\n");
     let printed = outcome(&mut machine.init(""), 0, "");
     let first = settings(&machine);
+    assert!(!first.contains("VAULT_AUDIT_ARCHIVE"), "beside local backups, it would fill the data disk");
     let server = machine.start(&printed, "ca.crt").await;
     let ada = log_in(&printed, &server.accept("ada", &printed).await);
     outcome(&mut ada.cli("secret get absent"), 3, "");

@@ -37,7 +37,10 @@ pub(super) async fn join(admin: &Machine, source: &Machine, id: u64) -> (Server,
     let file = File::open(new.home.path().join("join")).unwrap();
     assert_eq!(file.metadata().unwrap().permissions().mode() & 0o077, 0);
     let printed = outcome(new.init(&format!("{INHERITED} --node-address= --join=-")).stdin(file), 0, "");
-    assert!(fs::read_to_string(new.file("vault.env")).unwrap().contains("VAULT_AUDIT_ARCHIVE=true"));
+    let archives = |machine: &Machine| {
+        fs::read_to_string(machine.file("vault.env")).unwrap().contains("VAULT_AUDIT_ARCHIVE=true")
+    };
+    assert_eq!(archives(&new), archives(source));
     let server = new.start(&printed, "ca.crt").await;
     wait_for_voters(admin, id).await;
     (server, new)

@@ -38,7 +38,8 @@ pub const AUDIT_ARCHIVE: Setting = Setting {
     name: "VAULT_AUDIT_ARCHIVE",
     values: FLAG,
     default: Default::Is("false"),
-    doc: "Whether to copy rotated audit files, compressed, to the backup destinations. `server init` turns it on.",
+    doc: "Whether to copy rotated audit files, compressed, to the backup destinations. `server init` turns it on, \
+          unless the backups are in the data directory.",
 };
 pub const AUDIT_DISCARD_UNARCHIVED: Setting = Setting {
     name: "VAULT_AUDIT_DISCARD_UNARCHIVED",
