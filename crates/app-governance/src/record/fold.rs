@@ -292,8 +292,8 @@ impl Fold<'_> {
     }
 
     fn settings(&mut self) -> Result<(), AppError> {
-        for Handled { path, fingerprint, is_certain } in self.handled_credentials()? {
-            if is_certain && self.record.action.access_class() != AccessClass::SettingRead {
+        for Handled { path, fingerprint, is_certain, is_write } in self.handled_credentials()? {
+            if is_write {
                 self.create(Credential::Setting(path), fingerprint);
             } else {
                 self.acquire(Credential::Setting(path), is_certain, fingerprint);

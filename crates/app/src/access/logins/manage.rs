@@ -90,7 +90,7 @@ impl Logins {
             (Purpose::Setting(_) | Purpose::Transition, Verb::Write) => {
                 permit.check_write(self.settings.get(mount, kind, name)?.is_some())?;
                 self.settings.check_row_manageable((mount, kind, name), entry.caller)?;
-                self.note_supplied(entry, route, fields, audit)?;
+                self.note_supplied(entry, route, fields, false, audit)?;
                 if kind == SettingKind::UserMapping {
                     let accessor = entry.mounted.mount().api_accessor();
                     warnings.extend(Box::pin(self.settle_name(&accessor, name.as_str(), audit)).await?);
@@ -109,7 +109,7 @@ impl Logins {
             if has_flag { fields.flag(END_LOGINS.name).map_err(AuthError::from)? } else { None };
         let key = (mount, kind, name);
         let mut target =
-            RouteTarget { logins: self, permit, route, declared, key, fields, mode, audit, warnings };
+            RouteTarget { logins: self, entry, permit, route, declared, key, fields, mode, audit, warnings };
         let response = self.run_route((method, entry.mounted), &mut target).await?;
         let RouteTarget { warnings, .. } = target;
         if (kind, verb) == (SettingKind::User, Verb::Write) && fields.raw("password").is_some() {

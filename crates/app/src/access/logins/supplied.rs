@@ -17,7 +17,7 @@ const LABEL: &[u8] = b"hyperion-vault supplied credential\0";
 /// Stands for a new value in place of a fingerprint. A user's password has none, because it would be quicker to test
 /// guesses against than the stored hash.
 pub(super) const NO_FINGERPRINT: u64 = 0;
-/// Stands for a role ID that the role already had.
+/// Stands for a role ID or password that the role or user already had.
 const REPEATED: u64 = 1;
 const VALUE_BITS: u32 = 32;
 const ROLE_ID: &str = "role/{}/role-id";
@@ -42,6 +42,8 @@ pub struct Handled {
     pub fingerprint: Option<Fingerprint>,
     /// False for a write under an older release, which did not record whether it had one, and for a repeated role ID.
     pub is_certain: bool,
+    /// Whether the request certainly wrote it. False for a repeated role ID or password, which replaces nothing.
+    pub is_write: bool,
 }
 
 /// A field through which a route takes a credential.
@@ -72,7 +74,7 @@ impl Slot {
 
     /// An older release did not record whether the request supplied this credential.
     fn unrecorded(self) -> Handled {
-        Handled { path: self.path, fingerprint: None, is_certain: false }
+        Handled { path: self.path, fingerprint: None, is_certain: false, is_write: false }
     }
 }
 
@@ -83,11 +85,13 @@ fn at_first_path(mounted: &MountedAuthMethod, path: &str) -> String {
 }
 
 impl Logins {
+    /// `keeps_password` says that the write is known to leave a user's password as it is.
     pub(super) fn note_supplied(
         &self,
         entry: Entry<'_>,
         route: &Route,
         fields: &Fields<'_>,
+        keeps_password: bool,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let mut credentials = Vec::new();
@@ -104,7 +108,9 @@ impl Logins {
                     let is_repeated = role.is_some_and(|role| role.role_id.as_str() == value.as_str());
                     Some(if is_repeated { REPEATED } else { NO_FINGERPRINT })
                 }
-                (Some(_), Some(SettingKind::User)) => Some(NO_FINGERPRINT),
+                (Some(_), Some(SettingKind::User)) => {
+                    Some(if keeps_password { REPEATED } else { NO_FINGERPRINT })
+                }
                 (Some(value), _) => Some(self.fingerprint(&at_first_path(entry.mounted, &path), &value)?),
             };
             credentials.push((path, version));
@@ -120,12 +126,14 @@ impl Logins {
         if !matches!(record.action.access_class(), AccessClass::SettingRead | AccessClass::SettingWrite) {
             return Ok(Vec::new());
         }
+        let is_write = record.action.access_class() == AccessClass::SettingWrite;
         if let Some(setting) = record.secrets.first() {
             let supplied = record.secrets.iter().filter_map(|secret| {
                 secret.version.map(|version| Handled {
                     path: secret.name.clone(),
                     fingerprint: (version > REPEATED).then_some(Fingerprint(version)),
-                    is_certain: version != REPEATED,
+                    is_certain: version != REPEATED || !secret.name.ends_with("/role-id"),
+                    is_write: version != REPEATED && is_write,
                 })
             });
             let slots = self
@@ -140,7 +148,7 @@ impl Logins {
         let name = record.name.as_deref().unwrap_or_default();
         if name.ends_with("/role-id") {
             let path = format!("/auth/{name}");
-            return Ok(vec![Handled { path, fingerprint: None, is_certain: true }]);
+            return Ok(vec![Handled { path, fingerprint: None, is_certain: true, is_write }]);
         }
         if record.action == Action::LoginSettingRead {
             return Ok(Vec::new());

@@ -17,7 +17,7 @@ use hyperion_vault_engine::Field;
 use hyperion_vault_engine::fields::Fields;
 use parking_lot::Mutex;
 
-use super::{Logins, Mode};
+use super::{Entry, Logins, Mode};
 use crate::access::admin_logins::changed_trust;
 use crate::error::AppError;
 use crate::state::replica::request;
@@ -27,6 +27,7 @@ const REPEATED: [&str; 4] = ["account_id", "name", "role", "role_name"];
 
 pub(super) struct RouteTarget<'a> {
     pub logins: &'a Logins,
+    pub entry: Entry<'a>,
     pub permit: Permit<call::CallAuthMethod>,
     pub route: &'static Route,
     pub declared: &'static [Field],
@@ -117,6 +118,22 @@ impl RouteTarget<'_> {
         Ok(self.permit.caller().permit(call(role))?)
     }
 
+    /// Tells the access record that whoever knew the user's password still does. Only the handler can recognize a repeated
+    /// one, by its hash.
+    fn note_kept_password(
+        &mut self,
+        change: &(dyn Fn(Option<ClusterSetting>) -> Result<ClusterSetting, AuthError> + Sync),
+    ) -> Result<(), AppError> {
+        let (mount, kind, name) = self.key;
+        if kind == SettingKind::User
+            && let Some(old) = self.logins.settings.get(mount, kind, name)?
+            && change(Some(old.clone())).is_ok_and(|new| !resets_password(&old, &new))
+        {
+            self.logins.note_supplied(self.entry, self.route, self.fields, true, self.audit)?;
+        }
+        Ok(())
+    }
+
     async fn check_and_change(
         &mut self,
         change: &(dyn Fn(Option<ClusterSetting>) -> Result<ClusterSetting, AuthError> + Sync),
@@ -129,6 +146,7 @@ impl RouteTarget<'_> {
         let can_fall_back = route.is_upsert && matches!(kind, SettingKind::User | SettingKind::AppRole);
         let at_source = if can_fall_back { self.fields.flag(AT_SOURCE.name)? } else { None };
         self.check_fields()?;
+        self.note_kept_password(change)?;
         if let Some(old) = logins.settings.get(mount, kind, name)?.filter(|old| old.fallback().is_some())
             && (resets_password(&old, &change(Some(old.clone()))?) || at_source == Some(false))
         {

@@ -99,7 +99,8 @@ async fn follows_tokens_and_secret_ids_through_every_generation() {
 #[tokio::test]
 async fn lists_the_passwords_that_they_set_and_what_was_made_with_them() {
     let (vault, ada) = with_ada().await;
-    for name in ["kept", "reset", "changed", "deleted"] {
+    post(&vault, "auth/userpass/users/again", json!({"password": "p"})).await;
+    for name in ["again", "kept", "reset", "changed", "deleted"] {
         post_as(
             &vault,
             &ada,
@@ -121,11 +122,15 @@ async fn lists_the_passwords_that_they_set_and_what_was_made_with_them() {
     issue(&vault, &changed, "spare").await;
     post_as(&vault, &changed, "auth/token/revoke-self", json!({}), 204).await;
     post(&vault, "auth/userpass/users/kept", json!({"token_ttl": "1h"})).await;
+    // Terraform repeats a password whenever it changes anything else about the user.
+    post(&vault, "auth/userpass/users/kept", json!({"password": "p", "token_ttl": "2h"})).await;
+    post(&vault, "auth/userpass/users/kept/password", json!({"password": "p"})).await;
     post(&vault, "auth/userpass/users/reset/password", json!({"password": "new"})).await;
     issue(&vault, &log_in(&vault, "userpass/login/reset", json!({"password": "new"})).await, "theirs").await;
     vault.expect(reqwest::Method::DELETE, "/v1/auth/userpass/users/deleted", Value::Null, 204).await;
 
     let expected = [
+        "/auth/userpass/users/again current manual",
         "/auth/userpass/users/changed unverified manual",
         "/auth/userpass/users/kept current manual",
         "token:spare unverified manual",
