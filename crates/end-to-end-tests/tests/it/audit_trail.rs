@@ -69,7 +69,7 @@ const ANY_ACCESSOR: &str = "an accessor";
 /// An authorized request for every route, plus setup and cleanup. A few cannot succeed here: membership changes need
 /// more nodes, a restore needs a backup, share codes are random, and there are no people.
 #[rustfmt::skip]
-const SUCCESSES: [Step; 138] = [
+const SUCCESSES: [Step; 139] = [
     (Caller::Admin, "POST /v1/secrets", r#"{"name": "db/a", "kind": "automatic", "rotation_interval_secs": 86400}"#, 201, "secret.create", "db/a", 1),
     (Caller::Admin, "GET /v1/secrets", "", 200, "secret.list", "", 0),
     (Caller::Reader, "GET /v1/secrets/db/a", "", 200, "secret.read", "db/a", 1),
