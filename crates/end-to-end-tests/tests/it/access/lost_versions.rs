@@ -349,6 +349,8 @@ async fn a_password_that_was_set_many_times_keeps_its_first_logins() {
     for number in 0..16 {
         set_password(&office, format!("later-{number}")).await;
     }
+    // The password of an admin would hold up the offboarding.
+    post(&office.vault, "auth/userpass/users/bob", json!({"token_roles": []})).await;
 
     assert_eq!(office.offboard(["db"]).await, unverified());
 }
