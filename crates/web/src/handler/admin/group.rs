@@ -65,7 +65,7 @@ impl Target {
     async fn add_deleted_members(&mut self, ui: &WebUi, user: &User) -> Result<(), HandlerError> {
         let known = BTreeSet::from_iter(self.candidates(SubjectKind::Person).filter_map(|person| person.id));
         let members = self.group.iter().flat_map(|group| &group.member_entities);
-        let unknown = members.filter(|id| !known.contains(id)).copied().collect();
+        let unknown = members.copied().filter(|id| !known.contains(id)).collect();
         for mut person in ui.access_review.deleted_members(user.reviewer()?, unknown).await? {
             person.known_as = Some(format!("{} (deleted)", person.name));
             self.subjects.push(person);
