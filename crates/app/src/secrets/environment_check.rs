@@ -13,12 +13,14 @@ use futures::future::BoxFuture;
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::state::Command;
 use hyperion_vault_formats::resolve::{self, Cause, Inputs, Problem, Resolved, inspect};
 
 pub use self::findings::{BrokenEnvironment, BrokenReference, listed, refusal};
 pub use self::stack::{Basis, OpenedStack, Stack, stacks, stacks_in};
 use super::Secrets;
 use super::expiring::enabled_mount;
+use super::login_secrets::check_steps_keep_logins;
 use super::resolved::{Form, SOURCE_SECRETS_MAX, Source, Survey};
 use crate::error::AppError;
 use crate::keys::envelope::Envelopes;
@@ -233,5 +235,13 @@ impl WriteCheck for EnvironmentCheck {
             let broken = check.compare(before, after, names, request::reader().as_deref()).await?;
             if broken.is_empty() { Ok(check.spans_secrets) } else { Err(refusal(&broken)) }
         })
+    }
+
+    fn check_removals<'a>(
+        &self,
+        view: &'a View,
+        steps: &'a [Command],
+    ) -> BoxFuture<'a, Result<(), AppError>> {
+        Box::pin(check_steps_keep_logins(view, steps))
     }
 }

@@ -107,13 +107,8 @@ fn following(rotated: &Secret, moved: &MovedLogins) -> Option<Command> {
     }))
 }
 
-/// Refuses a command that leaves a rotation without its login, unless the caller insists. Expiry is not refused, because
-/// it has no caller.
-pub(crate) async fn check_logins_stay(view: &View, command: &Command) -> Result<(), AppError> {
-    check_steps_keep_logins(view, command.steps()).await
-}
-
-/// The same check for commands that would be applied together, as a dry run needs it.
+/// Refuses commands that together leave a rotation without its login, unless the caller insists. Expiry is not refused,
+/// because it has no caller.
 pub async fn check_steps_keep_logins(view: &View, steps: &[Command]) -> Result<(), AppError> {
     if request::basis().is_none() || request::insists() {
         return Ok(());

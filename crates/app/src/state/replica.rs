@@ -33,7 +33,6 @@ use self::time::Settling;
 pub(crate) use self::write_check::WriteCheck;
 use crate::error::{AppError, Unavailability};
 use crate::ports::{Consensus, KmsFinding, ProposeError, View};
-use crate::secrets::login_secrets::check_logins_stay;
 use crate::state::grants::GrantVerifier;
 
 /// Number of lock stripes for secret names. A collision only causes a wait.
@@ -348,7 +347,9 @@ impl Replica {
         let command = request::add_conditions(command)?;
         self.wait_for_support(&command).await?;
         let (previewed, rights) = self.check_state(|view| self.preview_effect(&command, view)).await?;
-        check_logins_stay(&self.view(), &command).await?;
+        if let Some(check) = self.write_check.get() {
+            check.check_removals(&self.view(), command.steps()).await?;
+        }
         audit_effect(&previewed, audit);
         let class = command.reserve_use(&*self.view())?;
         if class != ReserveUse::Removal

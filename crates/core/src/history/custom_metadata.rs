@@ -149,7 +149,7 @@ mod tests {
         let stored = CustomMetadata::parse([KEEP_CASE, ("old", "x")]).unwrap();
         let replaced = stored.replaced_by(&written).unwrap().listing_only(&written);
         let bytes = minicbor::to_vec(&replaced).unwrap();
-        assert_eq!(bytes, b"\xa2\x61a\x61b\x6dvariable_case\x81\x64keep");
+        assert_eq!(hex::encode(&bytes), "a2616161626d7661726961626c655f6361736581646b656570");
         assert_eq!(minicbor::decode::<CustomMetadata>(&bytes).unwrap(), replaced);
     }
 }

@@ -38,6 +38,10 @@ pub(crate) trait WriteCheck: Send + Sync {
         after: &'a View,
         names: &'a [SecretName],
     ) -> BoxFuture<'a, Result<bool, AppError>>;
+
+    /// Fails if `steps` remove a secret that a rotation needs. That secret may be outside every project.
+    fn check_removals<'a>(&self, view: &'a View, steps: &'a [Command])
+    -> BoxFuture<'a, Result<(), AppError>>;
 }
 
 impl Replica {

@@ -15,7 +15,9 @@ pub(super) async fn deleted_layer() -> Stage {
     ] {
         expect_code(&run(stage.vault(), &Vec::from_iter(line.split(' '))), 0, "");
     }
-    stage.begins(&["/secret/shop/base", "/secret/shop/prod"].map(|name| (Code::EnvironmentBroken, name))).await;
+    stage
+        .begins(&["/secret/shop/base", "/secret/shop/prod"].map(|name| (Code::EnvironmentBroken, name)))
+        .await;
     stage.outlasts(&[Code::EnvironmentBroken]).await;
 
     expect_code(&run(stage.vault(), &["secret", "undelete", "shop/base"]), 0, "");
