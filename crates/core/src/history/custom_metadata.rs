@@ -150,6 +150,6 @@ mod tests {
         let replaced = stored.replaced_by(&written).unwrap().listing_only(&written);
         let bytes = minicbor::to_vec(&replaced).unwrap();
         assert_eq!(hex::encode(&bytes), "a2616161626d7661726961626c655f6361736581646b656570");
-        assert_eq!(minicbor::decode::<CustomMetadata>(&bytes).unwrap(), replaced);
+        assert_eq!(decode::<CustomMetadata>(&bytes).unwrap(), replaced);
     }
 }
