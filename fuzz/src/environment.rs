@@ -37,7 +37,9 @@ pub fn check(input: &[u8]) -> bool {
     assert!(problems.is_empty() && resolved.changed_since(&inspected).is_empty());
     // Expansion can make two keys of a nested object equal, which `read_map` refuses.
     let Ok(written) = read_map(&json.unwrap()) else { return false };
-    assert_eq!(written.iter().len(), resolved.variables().len());
+    // A variable has a key for each of its spellings.
+    let names = std::collections::BTreeSet::from_iter(written.iter().map(|(key, _)| variable_for_key(key)));
+    assert_eq!(names.len(), resolved.variables().len());
     for (key, entry) in written.iter() {
         let variable = resolved.get(&variable_for_key(key).unwrap()).unwrap();
         assert!(!variable.is_broken && !variable.bytes().contains(&0));

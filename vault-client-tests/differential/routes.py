@@ -72,6 +72,7 @@ EXEMPT = {
     "GET sys/internal/ui/groups",
     "GET sys/config/ca-listener",
     "GET sys/resolved/{}",
+    "LIST sys/resolved/{}",
     "POST identity/mfa/self/replace",
     *("LIST ssh/certs", "GET ssh/cert/{}", "POST ssh/revoke", "GET ssh/krl"),
     *("GET ssh/trusted_keys", "POST ssh/issuer/{}/reinstate"),

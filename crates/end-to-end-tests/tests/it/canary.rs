@@ -508,9 +508,8 @@ async fn backup(run: &mut Run) {
 async fn take_snapshot(vault: &Vault) {
     let node = open_node(vault).await;
     let started = Instant::now();
-    // The server may have taken it already, when it erased the replaced key.
-    let applied = node.status().applied_index;
-    while node.status().snapshot_index < applied {
+    // The server may have taken one when it erased the replaced key. The node then declines another until the log has grown.
+    while node.status().snapshot_index.is_none() {
         assert!(
             started.elapsed() < Duration::from_secs(30),
             "timed out waiting for a snapshot: {:?}",

@@ -118,11 +118,10 @@ async fn credentials_get_one_environment_and_end_with_their_creator() {
 
     ada.json(&in_shop("invitations", &json!({"name": "eve", "access": {"dev": "read"}}))).await;
     let report = company.post("admin/people/offboard", json!({"name": "ada"})).await.to_string();
-    for id in
-        ["project:/secret/shop", "/auth/github/role/shop.second.", "token:shop.second-token.", "users/eve"]
-    {
+    for id in ["project:/secret/shop", "/auth/github/role/shop.second.", "token:shop.second-token."] {
         assert!(report.contains(id), "{id}: {report}");
     }
+    assert!(report.contains(r#""ended_shares":1"#) && !report.contains("users/eve"), "{report}");
     crate::terminal::expect_code(
         &crate::terminal::run(&company.vault, &["user", "clean-up", "ada", "--yes"]),
         0,

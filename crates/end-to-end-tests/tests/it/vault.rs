@@ -217,6 +217,11 @@ impl Vault {
         }
         expect(request, status).await
     }
+
+    /// Deletes as the admin, even if an environment then cannot start.
+    pub(crate) async fn delete_insisting(&self, path: &str) {
+        expect(self.admin(Method::DELETE, path).header("x-allow-broken", "true"), 204).await;
+    }
 }
 
 /// Number of lines of the server's log that a failing test prints.

@@ -71,14 +71,14 @@ fn a_later_layer_wins_in_any_spelling() {
     let inputs = Inputs::new("secret", &sources);
     let resolved = resolve(&inputs).unwrap();
     assert_eq!(object(&resolved), json!({"DB_HOST": "new", "URL": "new/old"}));
-    assert_eq!(*resolve_json(&inputs).unwrap(), r#"{"URL":"new/old","db.host":"new"}"#);
+    assert_eq!(*resolve_json(&inputs).unwrap(), r#"{"URL":"new/old","db.host":"new","db-host":"new"}"#);
     let host = resolved.get("DB_HOST").unwrap();
     assert_eq!((host.source, &*host.field, host.layer), ("shop/prod", "db.host", 1));
     assert_eq!(host.overridden, ["shop/base"]);
     assert_eq!(resolved.get("URL").unwrap().references, ["DB_HOST", "shop/base#db-host"]);
 
     let by_key = resolve(&Inputs { naming: Naming::Keys, ..inputs }).unwrap();
-    assert_eq!(object(&by_key), json!({"db.host": "new", "URL": "new/old"}));
+    assert_eq!(object(&by_key), json!({"db.host": "new", "db-host": "new", "URL": "new/old"}));
     assert_eq!(by_key.get("db.host").unwrap().overridden, ["shop/base"]);
 }
 
@@ -94,7 +94,7 @@ fn a_read_keeps_the_keys_and_types_of_a_map() {
 
     let folder = Source::folder("f/", vec![secret("f/m", Content::Map(r#"{"db-port": 1, "api-key": 2}"#))]);
     let own = map("m", r#"{"db.port": 3, "LIST": [4, "${DB_PORT}\"${PG_PASSWORD}"]}"#);
-    let expected = r#"{"API_KEY":"2","PG_USERNAME":"web","PG_PASSWORD":"\"","db.port":3,"LIST":[4,"3\"\""]}"#;
+    let expected = r#"{"API_KEY":"2","PG_USERNAME":"web","PG_PASSWORD":"\"","db.port":3,"LIST":[4,"3\"\""],"DB_PORT":3}"#;
     assert_eq!(read(&[folder, login("\""), own]).unwrap(), expected);
 
     let ambiguous = read(&[map("m", r#"{"a.b": 1, "a-b": 2, "C": "${A_B}"}"#)]).unwrap_err();

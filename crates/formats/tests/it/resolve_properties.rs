@@ -1,6 +1,6 @@
 //! Properties of resolved environments.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_core::secret::SecretKind;
 use hyperion_vault_formats::resolve::{Content, Inputs, Secret, Source, inspect, resolve, resolve_json};
@@ -45,6 +45,10 @@ proptest! {
         let maps: Vec<_> = layers.iter().enumerate().map(|(position, layer)| stored(position, layer)).collect();
         let sources: Vec<_> = maps.iter().map(|json| map("m", json)).collect();
         let inputs = Inputs::new("secret", &sources);
+        let keys: BTreeSet<_> = maps
+            .iter()
+            .flat_map(|json| serde_json::from_str::<BTreeMap<String, String>>(json).unwrap().into_keys())
+            .collect();
         let merged: Layer = layers.into_iter().flat_map(Layer::into_iter).collect();
         let (inspected, problems) = inspect(&inputs, &[]);
         prop_assert_eq!(inspected.variables().len(), merged.len());
@@ -58,7 +62,9 @@ proptest! {
 
         let read = resolve_json(&inputs).ok().map(|json| {
             let by_key: BTreeMap<String, String> = serde_json::from_str(&json).unwrap();
-            assert_eq!(by_key.len(), merged.len());
+            // Every spelling stays, with the value that wins.
+            assert!(by_key.keys().eq(&keys));
+            assert!(by_key.iter().all(|(key, text)| by_key.get(&key.replace("v-", "V_")).is_none_or(|other| other == text)));
             by_key.into_iter().map(|(key, text)| (key.replace("v-", "V_"), text)).collect()
         });
         prop_assert_eq!(read, is_whole.then(|| object(&inspected)));

@@ -151,7 +151,7 @@ mod tests {
         assert_eq!((line.current_x, line.now_x), (40, 48));
         assert_eq!(line.before.unwrap().end_x, 57);
         assert!(
-            line.summary.starts_with("Version 13 is valid until tomorrow, 00:00. Version 14"),
+            line.summary.starts_with("Version 13 is valid until tomorrow, 00:00 UTC. Version 14"),
             "{}",
             line.summary
         );

@@ -55,7 +55,7 @@ impl Office {
     }
 
     async fn delete(&self, target: &str) {
-        self.vault.expect(Method::DELETE, &format!("/v1/secrets/{target}"), Value::Null, 204).await;
+        self.vault.delete_insisting(&format!("/v1/secrets/{target}")).await;
     }
 
     /// Restarts the server with a clock that is ahead by more than the tolerance for the time of a write.

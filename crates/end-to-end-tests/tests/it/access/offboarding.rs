@@ -111,7 +111,7 @@ async fn compares_environments_with_a_deleted_one() {
         get_as(&vault, &ada, &format!("secrets/{project}/demo")).await;
     }
     for path in ["/v1/secrets/blog/demo", "/v1/secrets/shop/demo?recoverable=true"] {
-        vault.expect(Method::DELETE, path, Value::Null, 204).await;
+        vault.delete_insisting(path).await;
     }
     let expected = [
         "/secret/blog/demo missing manual",

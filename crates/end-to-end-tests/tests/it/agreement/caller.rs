@@ -1,4 +1,6 @@
 //! One token's access to all three frontends. A request is written as `METHOD PATH [BODY]`.
+//!
+//! It can begin with `stored`, to select the stored form of an environment, or with `insist`, to allow breaking one.
 
 use reqwest::{Client, Method, RequestBuilder, redirect};
 use serde_json::Value;
@@ -37,6 +39,11 @@ impl Caller {
 
     pub(crate) fn build(&self, request: &str) -> RequestBuilder {
         let (method, rest) = request.split_once(' ').unwrap();
+        match method {
+            "stored" => return self.build(rest).header("x-vault-layers", "stored"),
+            "insist" => return self.build(rest).header("x-allow-broken", "true"),
+            _ => {}
+        }
         let (path, body) = rest.split_once(' ').unwrap_or((rest, ""));
         let builder = self.http.request(method.parse::<Method>().unwrap(), format!("{}{path}", self.base));
         if path.starts_with("/ui") {

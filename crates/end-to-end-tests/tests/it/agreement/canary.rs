@@ -50,6 +50,7 @@ const MORE_REQUESTS: &[&str] = &[
     "GET /v1/batch/resolved/app/db",
     "GET /v1/sys/resolved/app/db",
     "GET /v1/sys/resolved/secret/data/app/db",
+    "LIST /v1/sys/resolved/app",
     "LIST /v1/cubbyhole",
     "LIST /v1/cubbyhole/app",
     "GET /v1/cubbyhole/app/db",

@@ -174,6 +174,29 @@ async fn a_leaver_keeps_nothing_and_their_services_keep_running() {
     }
 }
 
+#[tokio::test]
+async fn less_obvious_admin_credentials_hold_up_a_removal_too() {
+    let site = Site::open().await;
+    let admin = async |name| text(&site.hire(name, json!({"token_roles": "admin"})).await["client_token"]);
+    token_with(&site.vault, "editor", &[("sys/policies/acl/*", "update")]).await;
+    site.issue(&admin("ada").await, json!({"name": "terraform", "policies": ["editor"]})).await;
+    site.cli("user disable ada", 1, "token:terraform");
+
+    // The access record keeps fewer events of one name.
+    let bea = admin("bea").await;
+    for _ in 0..18 {
+        site.vault.admin(Method::DELETE, "/v1/tokens/laptop").send().await.unwrap();
+        site.issue(&bea, json!({"name": "laptop", "role": "admin"})).await;
+    }
+    site.cli("user disable bea", 1, "token:laptop");
+
+    let cyd = admin("cyd").await;
+    let child = send(&site.vault, &cyd, "POST auth/token/create", json!({}), 200).await["auth"].take();
+    send(&site.vault, &cyd, "POST auth/token/revoke-orphan", json!({"token": cyd}), 204).await;
+    site.cli("user delete cyd --yes --revoke-admin-credentials", 0, "");
+    assert!(!site.is_admin(&text(&child["client_token"])).await);
+}
+
 /// Regression test: confirming a verdict forgot Keep, and the next clean-up revoked production's token.
 #[tokio::test]
 async fn the_web_ui_asks_about_admin_credentials_and_remembers_keep() {

@@ -31,7 +31,7 @@ fn layers(change: &str, layer: &str, environment: &str) -> String {
 }
 
 fn write(name: &str) -> String {
-    format!("POST /v1/secret/data/{name} {}", json!({"data": {"KEY": "kept"}}))
+    format!("stored POST /v1/secret/data/{name} {}", json!({"data": {"KEY": "kept"}}))
 }
 
 async fn listed(caller: &Caller, project: &str) -> Vec<String> {
@@ -114,10 +114,12 @@ async fn job_reaches_only_its_own_preview() {
 }
 
 #[tokio::test]
-async fn job_reads_its_preview_resolved_and_the_layers_as_stored() {
+async fn job_reads_its_preview_resolved() {
     let team = Team::start().await;
     let login = team.add_login(SHOP, "github", GRANT, json!({})).await;
-    let put = |name: &str, data: Value| format!("POST /v1/secret/data/shop/{name} {}", json!({"data": data}));
+    let put = |name: &str, data: Value| {
+        format!("stored POST /v1/secret/data/shop/{name} {}", json!({"data": data}))
+    };
     team.admin.json(&put("base", json!({"HOST": "shared", "PORT": 80}))).await;
     team.owner.json(&layers("add", "base", "preview")).await;
     team.owner.json(&format!("POST {SHOP}/settings {}", json!({"expand": true}))).await;
@@ -127,7 +129,10 @@ async fn job_reads_its_preview_resolved_and_the_layers_as_stored() {
     job.json(&put("preview/pr-12", json!({"HOST": "own"}))).await;
     let read = job.json("GET /v1/secret/data/shop/preview/pr-12").await;
     assert_eq!(read["data"]["data"], json!({"HOST": "own", "PORT": 80, "URL": "https://own"}));
-    assert_eq!(job.json("GET /v1/secrets/shop/preview").await["data"], json!({"URL": "https://${HOST}"}));
+    assert_eq!(
+        job.json("stored GET /v1/secrets/shop/preview").await["data"],
+        json!({"URL": "https://${HOST}"})
+    );
     job.expect("GET /v1/batch/resolved/shop/preview/pr-13", 403).await;
 
     // A service that runs in the environment itself keeps its layers.

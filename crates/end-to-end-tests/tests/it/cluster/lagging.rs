@@ -219,10 +219,10 @@ async fn a_resolved_read_waits_for_a_missing_variable_and_has_one_version() {
     let Some(pair) = Pair::start().await else { return };
     let environments = json!({"environments": [{"name": "base"}, {"name": "prod"}]});
     pair.at_leader("PUT admin/projects/shop", environments).await;
+    pair.at_leader("POST secret/data/shop/prod", json!({"data": {"URL": "https://${HOST}"}})).await;
     pair.at_leader("POST admin/projects/shop/layers", json!({"environments": ["prod"], "add": ["base"]}))
         .await;
-    pair.at_leader("POST admin/projects/shop/settings", json!({"expand": true})).await;
-    pair.at_leader("POST secret/data/shop/prod", json!({"data": {"URL": "https://${HOST}"}})).await;
+    pair.at_leader("POST admin/projects/shop/settings", json!({"expand": true, "allow_broken": true})).await;
     let issued = pair.at_leader("POST tokens", json!({"name": "web", "role": "shop-prod-read"})).await;
     let web = issued["token"].as_str().unwrap();
     pair.stop_replication().await;

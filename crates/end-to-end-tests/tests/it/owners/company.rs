@@ -88,7 +88,7 @@ impl Company {
     pub(super) async fn read(&self, token: &str, name: &str) -> u16 {
         let request = self.vault.request(Method::GET, &format!("/v1/secret/data/{name}"));
         // The stored map, which a missing layer does not affect.
-        let request = request.header("x-vault-layers", "false");
+        let request = request.header("x-vault-layers", "stored");
         request.header("x-vault-token", token).send().await.unwrap().status().as_u16()
     }
 

@@ -76,9 +76,10 @@ async fn each_read_belongs_to_the_grant_of_its_time() {
 
     let mut expected = vec![
         "alan: requested alan one, denied ada no []",
-        "alan: requested alan two, granted ada, ended ada access.approve [/secret/shop/prod alan 2]",
+        "alan: requested alan two, granted ada, ended ada access.approve [/secret/shop/base alan 2, /secret/shop/prod alan 2]",
         "alan: requested alan longer, granted ada, ended alan done [/secret/shop/base alan 1, /secret/shop/prod alan 1]",
-        "bea-team: given_temporary ada direct [/secret/shop/prod bea 1, /secret/store/prod bea 1]",
+        "bea-team: given_temporary ada direct [/secret/shop/base bea 1, /secret/shop/prod bea 1, \
+         /secret/store/base bea 1, /secret/store/prod bea 1]",
         "bob: given_temporary ada direct, ended bootstrap-admin person.offboard []",
     ];
     for query in ["", "?project=store"] {

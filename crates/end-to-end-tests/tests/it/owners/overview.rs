@@ -29,10 +29,10 @@ const OPENING: [&str; 13] = [
     "ada: project grant shop alan --write prod",
     "bea: project share shop-eu -e dev --with shop --yes",
     "ada: project layer shop -e prod --add shop-eu/dev --yes",
-    "admin: secret delete shop/prod --yes",
+    "admin: secret delete shop/prod --yes --allow-broken",
     "admin: secret undelete shop/prod",
     "admin: role edit shop-prod --allow read:shop/qa",
-    "admin: secret mv shop/dev shop/qa",
+    "admin: secret mv shop/dev shop/qa --allow-broken",
 ];
 
 /// These may be refused. `{one}` is an environment that exists, and `{two}` is any.
@@ -57,10 +57,10 @@ const RANDOM: [&str; 31] = [
     "job: env delete preview/{preview} --in shop --yes",
     "ada: setup github {job} --in shop --previews preview",
     "admin: secret delete shop/preview/{preview} --yes",
-    "admin: secret delete {project}/{one} --yes",
-    "admin: secret delete {project}/{one} --forever --yes",
+    "admin: secret delete {project}/{one} --yes --allow-broken",
+    "admin: secret delete {project}/{one} --forever --yes --allow-broken",
     "admin: secret undelete {project}/{two}",
-    "admin: secret mv {project}/{one} {project}/{two}",
+    "admin: secret mv {project}/{one} {project}/{two} --allow-broken",
     "admin: secret import {file} --into {project}/{two} --merge --yes",
     "admin: role create {project}-{one}-read --allow read:{project}/{one}",
     "admin: role edit {project}-{one} --allow read:{project}/{two}",

@@ -4,7 +4,7 @@ use hyperion_vault_fixtures::wait::until;
 use hyperion_vault_fixtures::webhook::Receiver;
 use serde_json::{Value, json};
 
-use super::{Caller, assert_mentions, column};
+use super::{Caller, STORED, assert_mentions, column};
 use crate::backup::{backup, restore};
 use crate::jwt_issuer::JwtIssuer;
 use crate::terminal::{command, expect_code, run, run_piped};
@@ -109,7 +109,7 @@ async fn history_layers_and_members_return_but_revoked_credentials_do_not() {
     admin.create("platform", &["common"], 200).await;
     shop.share_common("share_with").await;
     shop.add_layers(&["platform/common", "base"]).await;
-    admin.send("POST secret/data/shop/prod", json!({"data": {"KEY": "second"}}), 200).await;
+    admin.send("PATCH secret/data/shop/prod", json!({"data": {"KEY": "second"}}), 200).await;
     ada.send("POST @/shop/request-rules", json!({"environment": "prod", "enabled": true}), 200).await;
     let bob = shop.member("bob", json!({"prod": "write"})).await;
     let service = admin.holder("shop-prod-read").await;
@@ -148,12 +148,13 @@ async fn history_layers_and_members_return_but_revoked_credentials_do_not() {
             assert_eq!(member.value("shop/prod").await, "second");
             assert_eq!(member.value("platform/common").await, "common");
         }
-        assert_eq!(admin.get("secret/data/shop/prod?version=1", 200).await["data"]["data"]["KEY"], "prod");
+        let first = admin.send_with(&[STORED], "GET secret/data/shop/prod?version=1", Value::Null, 200).await;
+        assert_eq!(first["data"]["data"]["KEY"], "prod");
         for revoked in [&token, &job] {
             revoked.get("secret/data/shop/prod", 403).await;
         }
     }
-    bob.send("POST secret/data/shop/prod", json!({"data": {"KEY": "third"}}), 200).await;
+    bob.send("PATCH secret/data/shop/prod", json!({"data": {"KEY": "third"}}), 200).await;
     shop.change("undelete", "prod", 400).await;
     ada.send("POST @/shop/tokens", web, 201).await;
     shop.change("delete", "prod", 200).await;

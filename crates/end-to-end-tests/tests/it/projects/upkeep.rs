@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Caller, READS_PROD, assert_mentions, column};
+use super::{Caller, INSIST, READS_PROD, assert_mentions, column};
 use crate::backup::{backup, restore};
 use crate::vault::Vault;
 
@@ -20,7 +20,7 @@ impl Caller<'_> {
     }
 
     async fn remove(&self, path: &str) {
-        self.send(&format!("DELETE {path}"), Value::Null, 204).await;
+        self.send_with(&[INSIST], &format!("DELETE {path}"), Value::Null, 204).await;
     }
 
     async fn create_reader(&self, name: &str, paths: &[&str], status: u16) {
@@ -44,7 +44,7 @@ async fn lists_follow_the_plain_commands() {
     admin.send("POST secrets/shop/qa/undelete", json!({}), 200).await;
     assert_eq!(admin.listed("write_role").await, json!(["shop-dev", "shop-qa"]));
 
-    admin.send("POST secrets/shop/qa/move", json!({"to": "shop/uat"}), 200).await;
+    admin.send_with(&[INSIST], "POST secrets/shop/qa/move", json!({"to": "shop/uat"}), 200).await;
     assert_eq!(admin.listed("name").await, json!(["dev", "uat"]));
     holder.get("secret/data/shop/uat", 403).await;
     admin.send("POST @/shop/rename", json!({"environment": "uat", "to": "qa"}), 200).await;

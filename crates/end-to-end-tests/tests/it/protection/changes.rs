@@ -88,6 +88,19 @@ async fn a_restore_brings_a_projects_secret_back_only_into_a_project() {
 }
 
 #[tokio::test]
+async fn a_restore_keeps_track_of_what_a_project_protected() {
+    let vault = start(&[], &["old/key", "shop/first"]).await;
+    cli(&vault, "project create shop", "");
+    cli(&vault, "backup before.jsonl", "");
+    cli(&vault, "secret mv old/key shop/key", "");
+    expect_refusal(&vault, "restore before.jsonl --prefix old/ --yes", "old/key");
+
+    cli(&vault, "restore before.jsonl --prefix shop/ --yes", "");
+    cli(&vault, "project delete shop --yes", "");
+    expect_refusal(&vault, "secret undelete shop/key", "shop/key");
+}
+
+#[tokio::test]
 async fn a_login_needs_a_token_while_it_is_shared_with_a_project() {
     let vault = start(&[], &[]).await;
     let login = json!({"name": "db/web", "kind": "manual", "username": "web", "password": "v"});

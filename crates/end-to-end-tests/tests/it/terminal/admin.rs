@@ -94,6 +94,23 @@ impl<'a> Cli<'a> {
         self.expect(line, 0, "")
     }
 
+    /// Changes a stored form through the Vault API, even if an environment then cannot start. `line` is a method and a path
+    /// below `/v1/`. The commands `write` and `delete` have no options for that.
+    fn insist(&self, line: &str, body: &Value) {
+        let (method, path) = line.split_once(' ').unwrap();
+        // The connections of the vault's own client belong to the test's runtime.
+        let client = reqwest::Client::builder().tls_certs_only([]).build().unwrap();
+        let request =
+            client.request(method.parse().unwrap(), format!("http://{}/v1/{path}", self.vault.address()));
+        let request = request.header("x-vault-layers", "stored").header("x-allow-broken", "true");
+        let request = request.bearer_auth(&self.token).json(body);
+        let send = || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+            runtime.block_on(async { request.send().await.unwrap().error_for_status().unwrap().status() })
+        };
+        std::thread::scope(|scope| scope.spawn(send).join().unwrap());
+    }
+
     #[track_caller]
     fn json(&self, line: &str) -> Value {
         serde_json::from_str(&self.ok(&format!("{line} --json"))).unwrap()

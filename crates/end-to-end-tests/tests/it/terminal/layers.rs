@@ -64,7 +64,7 @@ async fn later_layers_win() {
     expect_code(&layered("secret export", "--format k8s-secret"), 0, "name: \"app-eu\"");
     let respelled = stdout(layered("secret export", "--layer app/prod --format json"));
     let respelled: Value = serde_json::from_str(&respelled).unwrap();
-    assert_eq!(respelled, json!({"host": "lantern", "PORT": 2, "DEBUG": true}));
+    assert_eq!(respelled, json!({"HOST": "lantern", "host": "lantern", "PORT": 2, "DEBUG": true}));
     for command in ["run", "secret export"] {
         let mut sources = rows(&stdout(layered(command, "--layer app/prod --show-sources")));
         sources.sort();

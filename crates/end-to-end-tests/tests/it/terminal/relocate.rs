@@ -39,7 +39,11 @@ fn a_refusal_of_the_first_secret_moves_no_other() {
     }
     let policy = r#"path "secret/data/app/key-0" { capabilities = ["deny"] }"#;
     expect_code(&run_piped(&vault, &["write", "sys/policies/acl/hidden", "policy=-"], policy), 0, "");
-    expect_code(&run(&vault, &["secret", "mv", "app/", "moved/"]), 1, "failed at app/key-0 (0 of 5 done)");
+    expect_code(
+        &run(&vault, &["secret", "mv", "app/", "moved/", "--allow-tokenless-reads"]),
+        1,
+        "failed at app/key-0 (0 of 5 done)",
+    );
     expect_code(&run(&vault, &["secret", "get", "app/key-4"]), 0, "value");
 }
 

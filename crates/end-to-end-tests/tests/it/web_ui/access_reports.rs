@@ -180,7 +180,9 @@ async fn offboarding_lists_the_destinations_that_they_added() {
 async fn messages_are_whole_and_show_commands_as_code() {
     let (vault, mut admin) = start().await;
     admin.open("/ui/invite").await.press("save", &[("name", "bob")]).await;
-    admin.expect(400, r#"<code translate="no">user edit</code>"#).lacks("`");
+    admin.expect(400, "select Reset password on their page to get a new link for them.");
+    admin.open("/ui/move/shop/dev").await.press("", &[("to", "shop/aside")]).await;
+    admin.expect(400, r#"<code translate="no">env delete</code>"#).lacks("`");
 
     run(&vault, "project grant shop bob --write dev --for 1h --reason `<b>x</b>`");
     let mut browser = Browser::start(390, 800);

@@ -206,6 +206,8 @@ async fn a_weaker_sign_on_or_a_mistyped_role_ends_no_login() {
     provider.sign_on_with(("oidc", "strong"), claims("pwd"), 400).await;
     add_role(&vault, "strong", json!({"bound_claims": {"hd": "typo"}})).await;
     provider.sign_on_with(("oidc", "strong"), claims("mfa"), 400).await;
+    renew(&vault, &old, 400).await;
+    add_role(&vault, "strong", json!({"bound_claims": {"amr": "mfa"}})).await;
     renew(&vault, &old, 200).await;
 }
 

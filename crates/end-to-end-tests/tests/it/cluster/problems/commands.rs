@@ -49,8 +49,8 @@ async fn a_check_succeeds_only_if_everything_was_checked() {
         1,
         &down,
     );
-    let older = serve(|_| (404, r#"{"error":"no such path"}"#.to_owned())).await;
-    expect_code(&status(&vault, &monitor, &format!("--check --address {older}")), 1, "older than the client");
+    let other = serve(|_| (404, r#"{"error":"no such path"}"#.to_owned())).await;
+    expect_code(&status(&vault, &monitor, &format!("--check --address {other}")), 3, "could not check");
 
     expect_code(&status(&vault, ADMIN, "--unsilence no_backup"), 0, "ended");
     let nodes: Value = serde_json::from_slice(&status(&vault, &monitor, "--check --json").stdout).unwrap();

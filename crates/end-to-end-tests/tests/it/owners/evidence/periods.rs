@@ -58,14 +58,15 @@ async fn writes_and_deletions_are_listed_unless_they_were_refused() {
     ada.json(&in_shop("temporary-access", &grant)).await;
     alan.json(r#"POST /v1/secret/data/shop/dev {"data": {"A": "own"}}"#).await;
     alan.expect(r#"PATCH /v1/secrets/shop/prod {"A":"b"}"#, 200).await;
-    alan.json(r#"POST /v1/secret/data/shop/prod {"data": {"A": "c"}}"#).await;
-    alan.expect(r#"POST /v1/secret/data/shop/prod {"data": {"A": "d"}, "options": {"cas": 1}}"#, 400).await;
+    alan.json(r#"stored POST /v1/secret/data/shop/prod {"data": {"A": "c"}}"#).await;
+    alan.expect(r#"stored POST /v1/secret/data/shop/prod {"data": {"A": "d"}, "options": {"cas": 1}}"#, 400)
+        .await;
     // A role of write cannot delete the environment's map, but the grant covers a deletion that another right allows.
     alan.expect("DELETE /v1/secret/data/shop/prod", 403).await;
     let policy = r#"path "secret/data/shop/prod" { capabilities = ["delete"] }"#;
     company.post("sys/policies/acl/deleter", json!({"policy": policy})).await;
     company.post("auth/userpass/users/alan", json!({"token_policies": ["deleter"]})).await;
-    company.sign_in("alan").await.expect("DELETE /v1/secret/data/shop/prod", 204).await;
+    company.sign_in("alan").await.expect("insist DELETE /v1/secret/data/shop/prod", 204).await;
 
     let found = ada.json(EVIDENCE).await;
     assert_eq!(found["gaps"], json!([]));

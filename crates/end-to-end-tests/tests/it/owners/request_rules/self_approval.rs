@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::{PASSWORD, READ, Shop, approve, ask, current, decide, entity_of, notices, refused, rule};
 use crate::agreement::caller::Caller;
+use crate::owners::company::Company;
 use crate::owners::in_shop;
 
 const NOT_A_PERSON: &str = "only a person";
@@ -137,7 +138,7 @@ async fn a_password_that_one_set_links_both_sides_until_its_logins_end() {
     refused(&bob, &approve(&as_alan), 403, "could be your own request").await;
 
     let as_bob = bob.json(&ask("read", 60)).await;
-    company.admin.json(&reset).await;
+    replace_password(company, "alan").await;
     refused(&stolen, &approve(&as_bob), 403, "revoke your tokens").await;
     for login in [&stolen, &shop.alan] {
         login.json("POST /v1/auth/token/revoke-self {}").await;
@@ -158,7 +159,7 @@ async fn a_later_reset_does_not_make_one_approver_two() {
     let request = alan.json(&ask("read", 60)).await;
     stolen.json(&approve(&request)).await;
     stolen.json("POST /v1/auth/token/revoke-self {}").await;
-    company.admin.json(&reset).await;
+    replace_password(company, "dan").await;
     refused(&bob, &approve(&request), 403, "could be one person").await;
     alan.expect(READ, 403).await;
 
@@ -188,4 +189,12 @@ async fn an_invited_approver_acknowledges_only_an_owners_emergency() {
     refused(&puppet, &acknowledge, 403, "the requester invited you").await;
     let acknowledge = decide(&ada.json(&ask("read", 60)).await, "acknowledge", &json!({}));
     assert_eq!(eve.json(&acknowledge).await["acknowledged"]["by"], "userpass/eve");
+}
+
+/// Repeating a password replaces nothing, so this changes it twice. The user's logins go on.
+async fn replace_password(company: &Company, user: &str) {
+    for password in ["for-a-moment", PASSWORD] {
+        let body = json!({"password": password, "end_logins": false});
+        company.post(&format!("auth/userpass/users/{user}/password"), body).await;
+    }
 }

@@ -68,7 +68,7 @@ fn tests_are_offered_their_own_environment() {
 }
 
 #[test]
-fn plain_deletion_or_move_of_a_layer_names_what_inherits_it() {
+fn plain_deletion_or_move_of_a_layer_is_refused() {
     replay("lost_layer");
 }
 

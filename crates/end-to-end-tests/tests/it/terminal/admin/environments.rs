@@ -158,7 +158,7 @@ fn offboarding_follows_copies_without_history() {
     );
 
     cli.ok("secret cp wiki/dev archive/wiki");
-    cli.ok("secret rm wiki/dev --yes");
+    cli.ok("secret rm wiki/dev --yes --allow-broken");
     let report = cli.ok("user clean-up ada --dry-run");
     assert!(report.contains("archive/wiki"), "{report}");
 }

@@ -183,7 +183,7 @@ fn recorded_layers_go_between_the_project_file_and_the_environment() {
     assert_eq!(admin.ok("env get KEY"), "from-base");
     ada.ok("project layer shop -e prod --remove dev --add dev --yes");
     assert_eq!(admin.ok("run -- /usr/bin/printenv KEY HOST"), "shop/dev\nreal\n");
-    admin.piped("secret put shop/base --field LD_PRELOAD", "/lib/other.so", 0, "");
+    admin.piped("secret put shop/base --field LD_PRELOAD --allow-broken", "/lib/other.so", 0, "");
     admin.expect("run --all shop/prod -- /bin/true", 1, "LD_PRELOAD");
 
     ada.expect("project layer shop -e prod --add prod --yes", 1, "cannot be a layer of itself");

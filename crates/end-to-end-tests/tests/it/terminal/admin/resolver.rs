@@ -141,7 +141,7 @@ fn every_consumer_follows_the_record_of_every_source() {
     // Regression: without its map, an environment got the values of the secrets below it, such as its previews.
     put(&admin, "shop/alone/stray", "GOT=stray");
     for (cli, environment) in [(&staging, "staging"), (&admin, "alone")] {
-        admin.ok(&format!("secret delete shop/{environment} --yes"));
+        admin.ok(&format!("secret delete shop/{environment} --yes --allow-broken"));
         expect_from_all(cli, "shop", environment, 3, &format!("secret undelete shop/{environment}"));
     }
     staging.expect("run --in shop -e staging/pr-1 -- true", 3, "secret undelete shop/staging");
@@ -167,21 +167,20 @@ fn no_folder_replaces_a_map() {
     put(&admin, "shop/base/stray", "GOT=stray");
     put(&admin, "shop/prod/stray", "GOT=stray");
     let start = "run --in shop -e prod -- printenv GOT";
-    admin.expect("secret delete shop/both --yes", 0, "Once it is purged, they get the values of the folder");
+    admin.ok("secret delete shop/both --yes --allow-broken");
     admin.expect(start, 3, "its layer shop/both is missing");
     admin.ok("secret undelete shop/both");
     for map in ["base", "prod"] {
-        admin.ok(&format!("delete secret/data/shop/{map} --yes"));
+        admin.insist(&format!("DELETE secret/data/shop/{map}"), &serde_json::json!({}));
         admin.expect(start, 3, &format!("secret undelete shop/{map}"));
         admin.ok(&format!("secret undelete shop/{map}"));
     }
     assert_eq!(admin.ok(start), "prod\n");
 
-    // An environment that was adopted with both does fall back to its folder.
-    let notice = "now get the values of the folder shop/both/";
-    admin.expect("secret mv shop/both elsewhere", 0, notice);
-    admin.ok("secret mv elsewhere shop/both");
-    admin.expect("secret delete shop/both --forever --yes", 0, notice);
+    // An environment that was adopted with both would fall back to its folder.
+    for line in ["secret mv shop/both elsewhere", "secret delete shop/both --forever --yes"] {
+        admin.expect(line, 1, "the folder shop/both/ would take the place of the secret shop/both");
+    }
 }
 
 #[tokio::test]
@@ -322,7 +321,7 @@ fn importing_an_export_copies_no_other_secrets() {
     let whole = admin.ok("secret export shop/dev");
     admin.piped("secret import - --into shop/dev --yes", whole, 1, "through a layer or reference");
     let own = admin.ok("secret export shop/dev --stored") + "NEXT=1";
-    admin.piped("secret import - --into shop/dev --yes", own, 0, "imported");
+    admin.piped("secret import - --into shop/dev --yes --stored", own, 0, "imported");
 
     let preview = admin.piped("env import - --dry-run", edited.replace("=paid", "=other"), 0, "");
     assert!(preview.contains("PAY will be stored in shop/dev, although"), "{preview}");

@@ -166,7 +166,7 @@ fn linked_logins_later_ends_layers_and_disabled_people_are_routes() {
     admin.ok("project share platform -e common --with shop --yes");
     let question = "bob --in platform --none common";
     assert_eq!(kept(&admin, question), ["owning the project shop"]);
-    bob.ok("project layer shop -e prod --add platform/common --yes");
+    bob.ok("project layer shop -e prod --add platform/common --yes --allow-broken");
     bob.ok("project grant shop bob --read prod");
     bob.ok("secret get platform/common");
     admin.expect("project grant platform bob --none common", 0, "as a layer of shop/prod");

@@ -224,7 +224,7 @@ fn neither_a_layer_nor_a_grant_of_read_takes_a_write_away() {
     admin.ok("project layer shop -e prod --add base --yes");
     for name in ["base", "prod"] {
         bob.piped(&format!("env set KEY --in shop -e {name}"), "native", 0, "updated");
-        bob.piped(&format!("write secret/data/shop/{name} -"), r#"{"data":{"KEY":"v"}}"#, 0, "");
+        bob.insist(&format!("POST secret/data/shop/{name}"), &serde_json::json!({"data": {"KEY": "v"}}));
         admin.expect(&format!("access check bob update shop/{name}"), 0, "policy writer");
     }
 }

@@ -25,9 +25,9 @@ fn shop(vault: &Vault) -> [Cli<'_>; 2] {
     [admin, ada]
 }
 
-/// Replaces a map through the Vault API, which checks no reference.
+/// Replaces a stored map through the Vault API.
 fn write(cli: &Cli<'_>, name: &str, map: &Value) {
-    cli.piped(&format!("write secret/data/{name} -"), json!({"data": map}).to_string(), 0, "");
+    cli.insist(&format!("POST secret/data/{name}"), &json!({"data": map}));
 }
 
 fn set(cli: &Cli<'_>, arguments: &str, value: &str) {

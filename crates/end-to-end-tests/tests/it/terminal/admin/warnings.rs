@@ -96,14 +96,14 @@ async fn a_role_shows_whether_it_refuses_merge_requests() {
     let field = "refuse_merge_requests";
     for (body, shown, warning) in [
         (json!({"user_claim": "sub", "bound_claims": four}), json!(true), ""),
-        (json!({"bound_claims": five}), json!(true), ""),
+        (json!({"bound_claims": five}), json!(true), "stops the renewal"),
         (json!({field: "auto"}), json!(null), ""),
         (json!({"bound_claims": four}), json!(true), "now refuses"),
         (json!({field: true}), json!(true), ""),
-        (json!({"bound_claims": five, "token_ttl": 60}), json!(true), ""),
+        (json!({"bound_claims": five, "token_ttl": 60}), json!(true), "stops the renewal"),
         (json!({field: null}), json!(true), "keeps its value"),
         (json!({field: "false", "bound_claims": four}), json!(false), ""),
-        (json!({field: "auto"}), json!(true), ""),
+        (json!({field: "auto"}), json!(true), "stops the renewal"),
     ] {
         let warnings = admin.warnings(ROLE, &body);
         assert!(

@@ -124,7 +124,8 @@ async fn no_other_secret_takes_the_place_of_a_shared_login() {
     let shared = backup(&vault).await;
     assert!(refusal(restore(&vault, "?prefix=db/", earlier.clone()).await, 400).await.contains(RESERVED));
 
-    admin.expect("secret delete db/web --yes", 0, "db/web was a layer of 1 environment");
+    admin.expect("secret delete db/web --yes", 1, "it would break shop/prod: it needs db/web as a layer");
+    admin.ok("secret delete db/web --yes --allow-broken");
     assert_lost(&web, "db/web");
     admin.piped("secret put db/web --username root", "root", 1, RESERVED);
     admin.expect("secret cp db/root db/web", 1, RESERVED);
@@ -135,10 +136,10 @@ async fn no_other_secret_takes_the_place_of_a_shared_login() {
     admin.ok("secret undelete db/web");
     assert_eq!(web.ok(RUN), "web\nfirst\n");
 
-    admin.expect("secret mv db/web db/moved", 1, RESERVED);
+    admin.expect("secret mv db/web db/moved --allow-broken", 1, RESERVED);
     assert_eq!(web.ok(RUN), "web\nfirst\n");
     admin.ok("secret cp db/web db/copy");
-    admin.ok("secret delete db/web --yes");
+    admin.ok("secret delete db/web --yes --allow-broken");
     assert_lost(&web, "db/web");
     web.expect("secret get db/copy", 4, "");
     assert_eq!(restore(&vault, "?prefix=db/web", shared.clone()).await.status(), 204);
@@ -171,13 +172,13 @@ fn a_login_in_a_project_follows_renames_and_ends_with_that_project() {
     admin.ok("project rename shop store --yes");
     admin.ok("project rename store shop --yes");
     assert_eq!(bob.ok(RUN), "web\nfirst\n");
-    cy.expect("env delete logins --in infra --yes", 0, "it would break shop/prod");
+    cy.expect("env delete logins --in infra --yes --allow-broken", 0, "it would break shop/prod");
     admin.piped("secret put infra/logins/web --username root", "root", 1, RESERVED);
     cy.ok("env undelete logins --in infra --yes");
     assert_eq!(bob.ok(RUN), "web\nfirst\n");
 
     admin.expect(
-        "project delete infra --keep-secrets --yes",
+        "project delete infra --keep-secrets --yes --allow-broken",
         0,
         "ended the sharing of the login infra/logins/web",
     );
@@ -191,7 +192,7 @@ fn an_environment_that_contains_a_needed_login_is_deleted_only_on_insistence() {
     let [admin, ada, bob] = shop(&vault);
     create_login(&admin, "shop/db/web", "first");
     ada.ok("project layer shop -e prod --add shop/db/web --as PG --yes");
-    let broken = "it would break shop/prod: it has the login shop/db/web as a layer";
+    let broken = "it would break shop/prod: it needs shop/db/web as a layer";
     ada.expect("env delete db --in shop --yes", 1, broken);
     assert_eq!(bob.ok(RUN), "web\nfirst\n");
     ada.expect("env delete db --in shop --yes --allow-broken", 0, broken);

@@ -19,7 +19,7 @@ fn a_change_of_layers_that_breaks_a_reference_needs_its_own_flag() {
     ada.expect(REMOVE, 1, "shop/prod, which you may not read");
     assert_eq!(bob.ok(RUN), "https://from-base\n");
 
-    admin.piped("write secret/data/shop/dev -", r#"{"data": {"MAIL": "${TYPO}"}}"#, 0, "");
+    admin.piped("secret put shop/dev --field MAIL --allow-broken", "${TYPO}", 0, "");
     admin.expect("project layer shop -e prod --add dev --yes", 1, "no source defines TYPO");
     admin.expect(&format!("{REMOVE} --allow-broken"), 0, "no source defines KEY");
     bob.expect(RUN, 1, "no source defines KEY");

@@ -65,7 +65,7 @@ fn a_share_follows_renames_but_not_a_new_project_of_the_same_name() {
     let get = "env get REGION --in store -e prod";
     assert_eq!(token(&ada, "web --in store --read prod").ok(get), "eu");
 
-    admin.ok("project delete infra --keep-secrets --yes");
+    admin.ok("project delete infra --keep-secrets --yes --allow-broken");
     admin.ok("project create infra");
     admin.ok("project share infra -e shared --with store --yes");
     bob.expect("secret get infra/shared", 4, "");
@@ -97,6 +97,6 @@ fn layers_survive_the_move_of_a_mount() {
     assert_eq!(new.ok("env get REGION --in /moved/shop -e prod"), "eu");
     admin.ok("project share /moved/platform -e common --withdraw shop --yes");
     admin.ok("mount move moved team --yes");
-    old.ok("secret get /team/shop/prod");
+    old.ok("secret get /team/shop/prod --stored");
     old.expect("secret get /team/platform/common/region", 4, "");
 }

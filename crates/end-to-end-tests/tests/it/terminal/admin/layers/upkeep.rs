@@ -59,12 +59,12 @@ fn a_layer_without_its_secret_is_reported() {
     let vault = start();
     let [admin, ada, bob] = shop(&vault);
     ada.ok(ADD);
-    admin.ok("secret mv shop/base elsewhere");
+    admin.ok("secret mv shop/base elsewhere --allow-broken");
     ada.expect("project show shop", 0, "shop/base (missing");
     bob.expect(GET, 3, "--remove shop/base");
     admin.ok("secret mv elsewhere shop/base");
     assert_eq!(bob.ok(GET), "from-base");
-    admin.ok("secret delete shop/base --yes");
+    admin.ok("secret delete shop/base --yes --allow-broken");
     bob.expect(GET, 3, "--remove shop/base");
     ada.ok(REMOVE);
     assert_eq!(bob.ok("env get HOST --in shop -e prod"), "real");
@@ -75,7 +75,7 @@ fn a_repeated_deletion_spares_the_secrets_below_a_moved_map() {
     let vault = start();
     let admin = Cli::admin(&vault);
     admin.ok("project create shop -e dev");
-    admin.ok("secret mv shop/dev elsewhere");
+    admin.ok("secret mv shop/dev elsewhere --allow-broken");
     admin.piped("secret put shop/dev/key", "kept", 0, "");
     admin.ok("env delete dev --in shop --yes");
     admin.expect("env delete dev --in shop --yes", 3, "");

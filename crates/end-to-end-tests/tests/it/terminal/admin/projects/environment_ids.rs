@@ -111,7 +111,7 @@ async fn an_owner_records_settings_that_other_changes_keep() {
     admin.ok("project create mall --from shop --yes");
     for project in ["shop", "mall"] {
         let request = vault.request(Method::GET, &format!("/v1/secrets/{project}/local")).bearer_auth(ADMIN);
-        let response = request.header("x-vault-layers", "true").send().await.unwrap();
+        let response = request.header("x-vault-layers", "2").send().await.unwrap();
         let record: Value =
             serde_json::from_slice(response.headers()["x-vault-environment"].as_bytes()).unwrap();
         assert_eq!([&record["expand"], &record["mask"]], [true, false], "{project}");
@@ -187,11 +187,11 @@ fn a_prefix_restore_deletes_no_layer_of_what_it_restores() {
     admin.piped("env set WHO --in shop -e prod", "wrong", 0, "");
 
     let restore = "restore first.backup --prefix shop/ --yes";
-    admin.expect(restore, 1, "would delete shop/base, which the backup lacks and shop/prod needs as a layer");
+    admin.expect(restore, 1, "it would break shop/prod: it needs shop/base as a layer");
     assert_eq!(who(&admin, "prod"), "wrong");
     admin.ok("restore first.backup --prefix shop/prod --yes");
     assert_eq!(who(&admin, "prod"), "prod");
-    admin.ok("project layer shop -e prod --remove base --yes");
+    admin.ok("env delete base --in shop --yes");
     admin.ok(restore);
     assert_eq!(who(&admin, "prod"), "prod");
 }
@@ -251,13 +251,9 @@ fn commands_on_secrets_name_what_stays_behind() {
     let vault = start();
     let admin = shop(&vault);
     admin.ok("project layer shop -e prod --add dev --yes");
-    admin.expect(
-        "secret mv shop/prod aside",
-        0,
-        "roles (shop-prod, shop-prod-read), layers and personal overrides",
-    );
+    admin.ok("secret mv shop/prod aside --allow-broken");
     admin.expect("secret mv aside shop/prod", 0, "the holders of shop-prod and shop-prod-read can read it");
-    admin.expect("delete secret/metadata/shop/dev --yes", 0, "shop/dev was a layer");
+    admin.expect("delete secret/metadata/shop/dev --yes", 1, "it needs shop/dev as a layer");
     admin.ok("env delete prod --in shop --yes");
     admin.expect("secret undelete shop/prod", 0, "`env undelete prod` brings back its members and layers");
 }

@@ -127,7 +127,10 @@ fn dry_runs_change_nothing() {
         ("secret mv shop/dev shop/qa", "move shop/dev to shop/qa"),
         ("secret cp shop/ store/", "copy shop/dev to store/dev"),
     ] {
-        assert_eq!(cli.ok(&format!("{line} --dry-run")), format!("{step}\nnothing was changed\n"));
+        assert_eq!(
+            cli.ok(&format!("{line} --dry-run --allow-broken")),
+            format!("{step}\nnothing was changed\n")
+        );
     }
     assert_eq!(
         cli.json("env create qa --from dev --in shop --dry-run")["steps"][0],
