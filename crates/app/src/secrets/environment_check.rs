@@ -92,11 +92,7 @@ impl<'a> Check<'a> {
                 broken.push(BrokenEnvironment::without(stack, lost));
                 continue;
             }
-            let was_folder = |map: &&Source| {
-                earlier.sources.iter().any(|it| it.path == map.path && it.form == Form::Folder)
-            };
-            if let Some(map) = stack.sources.iter().filter(|it| it.form == Form::Map).find(was_folder) {
-                let cause = format!("the secret {0} would take the place of the folder {0}/", map.path);
+            if let Some(cause) = stack.sources.iter().find_map(|source| replacement(&earlier, source)) {
                 broken.push(BrokenEnvironment::whole(stack, cause));
                 continue;
             }
@@ -200,6 +196,19 @@ impl<'a> Check<'a> {
             ));
         }
         Ok((resolved, faults))
+    }
+}
+
+/// Describes the switch of a source between a map and a folder of the same name, which swaps all of its variables.
+fn replacement(earlier: &Stack, Source { path, form, .. }: &Source) -> Option<String> {
+    match (&earlier.sources.iter().find(|it| it.path == *path)?.form, form) {
+        (Form::Folder, Form::Map) => {
+            Some(format!("the secret {path} would take the place of the folder {path}/"))
+        }
+        (Form::Map, Form::Folder) => {
+            Some(format!("the folder {path}/ would take the place of the secret {path}"))
+        }
+        _ => None,
     }
 }
 

@@ -34,6 +34,8 @@ struct Usage {
     has_new_name: bool,
     /// Whether it has both names with the same value, so that it is ready for the rename.
     is_prepared: bool,
+    /// Whether this change has removed the new name from it. That value had already replaced those of the layers below.
+    frees_new_name: bool,
     /// Why the author cannot rename it there, and what to do instead.
     obstacle: Option<String>,
 }
@@ -164,6 +166,7 @@ impl Draft<'_> {
             refers: map.after.iter().any(|(_, value)| renaming.rewrite(&value.to_text(), true).is_some()),
             has_new_name: new.is_some(),
             is_prepared: new.is_some() && new == old,
+            frees_new_name: new.is_none() && map.before.get(to).is_some(),
             obstacle,
         })
     }
@@ -189,6 +192,7 @@ impl Draft<'_> {
             refers: false,
             has_new_name: new.is_some(),
             is_prepared: new.is_some() && new == old,
+            frees_new_name: false,
             obstacle: Some(
                 "it is a login or a folder; give the login another prefix, or move the folder's secret"
                     .to_owned(),
@@ -233,6 +237,8 @@ impl Spread {
             |source: &Source| self.usages.get(&source.path).is_some_and(|usage| usage.key.is_some());
         let lowest = stack.sources.iter().position(|source| self.renamed.contains_key(&source.path));
         let lowest = lowest.or_else(|| stack.sources.iter().rposition(defines)).unwrap_or_default();
+        let frees = |source: &Source| self.usages.get(&source.path).is_some_and(|usage| usage.frees_new_name);
+        let freed_at = stack.sources.iter().rposition(frees);
         let mut added = Vec::new();
         for (position, Source { path, expands, .. }) in stack.sources.iter().enumerate() {
             let Some(usage) = self.usages.get(path) else { continue };
@@ -252,7 +258,7 @@ impl Spread {
                 }
                 None | Some(_) => None,
             };
-            let clash = (usage.has_new_name && !usage.is_prepared).then(|| {
+            let clash = (usage.has_new_name && !usage.is_prepared && Some(position) > freed_at).then(|| {
                 format!("{path} already has {to}, so one value would replace the other; choose another name")
             });
             if let Some(message) = objection.or(clash) {
