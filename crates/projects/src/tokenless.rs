@@ -105,7 +105,11 @@ impl Projects {
         if names.is_empty() {
             return Ok(());
         }
-        let exposure = if is_deleted { Exposure::ProjectDeletion } else { Exposure::Withdrawal };
-        Ok(self.replica.check_protected(&self.replica.view_after(view, &plan.commands)?, &names, exposure)?)
+        let after = self.replica.view_after(view, &plan.commands)?;
+        let prefix = format!("{folder}/");
+        let (own, logins): (Vec<_>, Vec<_>) =
+            names.into_iter().partition(|name| name.as_str().starts_with(&prefix));
+        self.replica.check_protected(&after, &own, Exposure::ProjectDeletion)?;
+        Ok(self.replica.check_protected(&after, &logins, Exposure::Withdrawal)?)
     }
 }

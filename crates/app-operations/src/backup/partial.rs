@@ -5,7 +5,7 @@
 
 mod merge;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
@@ -17,7 +17,7 @@ use hyperion_vault_app::progress;
 use hyperion_vault_app::state::replica::ChangeError;
 use hyperion_vault_app::state::replica::protection_check::{Exposure, was_deleted_from_project};
 use hyperion_vault_app::state::replica::request::{insists, notify};
-use hyperion_vault_app::state::scan::Scan;
+use hyperion_vault_app::state::scan::{Scan, scan_secrets};
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::{MOVED_BYTES_MAX, PREFIX_RESTORE_SECRETS_MAX};
@@ -159,6 +159,7 @@ impl Backups {
         let view = dependencies.replica.view();
         let keys = Arc::new(checked.readability.branch_keys.provider(dependencies));
         let merger = Merger {
+            replica: &dependencies.replica,
             view: &view,
             uncached: Envelopes::new(keys, Arc::clone(&dependencies.entropy)),
             envelopes: &self.envelopes,
@@ -195,12 +196,20 @@ impl Backups {
     fn refuse_exposure(&self, checked: &CheckedBackup, records: &[ContentRecord]) -> Result<(), AppError> {
         let view = self.dependencies.replica.view();
         let projects = self.dependencies.grants.projects(&view)?;
+        // A secret that was moved into a project has a new ID, but keeps its creation time.
+        let mut in_projects = BTreeSet::new();
+        for project in projects.iter().filter(|project| project.folder.mount().is_none()) {
+            for secret in scan_secrets(&*view, format!("{}/", project.folder).as_str().into()) {
+                in_projects.insert(secret?.created_at);
+            }
+        }
         let mut names = Vec::new();
         for secret in records.iter().filter_map(as_secret).filter(|secret| secret.hidden.is_none()) {
             let name = &secret.name;
             // If the secret itself is live, it has lost its protection already.
             if secrets::get(&*view, name)?.is_none_or(|live| live.id != secret.id)
                 && (checked.environments.was_protected(name, &projects)
+                    || in_projects.contains(&secret.created_at)
                     || was_deleted_from_project(&view, &name.hidden(secret.id.as_bytes()))?)
             {
                 names.push(name.clone());

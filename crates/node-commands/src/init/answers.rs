@@ -86,6 +86,7 @@ pub(super) async fn collect(args: &mut InitArgs, layout: &Layout) -> anyhow::Res
 
 /// Join files and the kit pass the setting on, so that all nodes agree.
 fn audit_archive(layout: &Layout, draft: &mut Draft) {
+    draft.settings = layout.expand(std::mem::take(&mut draft.settings));
     // An archive has no size limit, so in the data directory it would fill the disk and stop the node.
     if local_backups(layout, draft).is_none() {
         draft.set_default(AUDIT_ARCHIVE.name, "true");

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::keys::envelope::Envelopes;
 use hyperion_vault_app::ports::View;
+use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_app::state::replica::request::notify;
 use hyperion_vault_core::history::{History, HistorySettings, VersionMetadata};
 use hyperion_vault_core::limits::PAST_VERSIONS_MAX;
@@ -69,6 +70,7 @@ impl BackedUpSecret {
 }
 
 pub(super) struct Merger<'a> {
+    pub(super) replica: &'a Replica,
     pub(super) view: &'a View,
     /// Decrypts live and backed-up versions. A cached data key would hide that a live version has become unreadable.
     pub(super) uncached: Envelopes,
@@ -94,7 +96,7 @@ impl Merger<'_> {
     /// Returns the records that soft-delete a live secret.
     pub(super) fn delete(&self, live: &Secret) -> Result<Vec<ContentRecord>, AppError> {
         let history = versions::history(&**self.view, live, self.now)?;
-        Ok(Draft { history, values: Values::new() }.into_records(self.deleted(live.clone())))
+        Ok(Draft { history, values: Values::new() }.into_records(self.deleted(live.clone())?))
     }
 
     /// Returns the records that bring back a secret, or none if nothing differs. `live` has its ID, and may be deleted.
@@ -334,7 +336,7 @@ impl Merger<'_> {
     async fn deleted_copy(&self, live: &Secret, history: History) -> Result<Vec<ContentRecord>, AppError> {
         let mut id = [0; 16];
         self.entropy.fill(&mut id);
-        let copy = self.deleted(Secret { id: SecretId::from_bytes(id), rotation: None, ..live.clone() });
+        let copy = self.deleted(Secret { id: SecretId::from_bytes(id), rotation: None, ..live.clone() })?;
         let source = history.version(live.current).cloned();
         let mut draft = Draft { history: History { versions: Vec::new(), ..history }, values: Values::new() };
         if source.is_some() {
@@ -344,11 +346,12 @@ impl Merger<'_> {
         Ok(draft.into_records(copy))
     }
 
-    fn deleted(&self, secret: Secret) -> Secret {
+    fn deleted(&self, secret: Secret) -> Result<Secret, AppError> {
+        let was_protected = self.replica.deletion_mark(self.view, &secret.name)?;
         let until = self.now.plus(self.retention);
         let hidden =
-            Hidden { since: self.now, by: self.author.clone(), until, is_copy: false, was_protected: None };
-        Secret { name: secret.name.hidden(secret.id.as_bytes()), hidden: Some(hidden), ..secret }
+            Hidden { since: self.now, by: self.author.clone(), until, is_copy: false, was_protected };
+        Ok(Secret { name: secret.name.hidden(secret.id.as_bytes()), hidden: Some(hidden), ..secret })
     }
 }
 

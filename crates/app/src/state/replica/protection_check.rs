@@ -115,7 +115,7 @@ impl Replica {
     }
 
     /// Returns what the deletion of `name` records about its protection. The project may be gone when it is undeleted.
-    pub(crate) fn deletion_mark(&self, view: &View, name: &SecretName) -> Result<Option<bool>, AppError> {
+    pub fn deletion_mark(&self, view: &View, name: &SecretName) -> Result<Option<bool>, AppError> {
         let Some(grants) = self.grants.get() else { return Ok(None) };
         let is_protected = grants.projects(view)?.iter().any(|project| protects(project, name));
         if is_protected { self.protection_mark(name) } else { Ok(None) }
