@@ -45,7 +45,7 @@ use hyperion_vault_core::identity::{Identity, IdentityId};
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_projects::Projects;
 
-pub use admin_credentials::{AdminCredential, Decision};
+pub use admin_credentials::{AdminCredential, Decision, Removal};
 pub use clean_up::{CleanUp, CleanedUp};
 pub use confirmations::{Confirmed, Selection};
 pub use exposure::{Exposure, Item, Place, State};
@@ -54,7 +54,6 @@ pub use keep::KeepRequest;
 pub use lookalikes::Lookalikes;
 pub use uses::{SecretReader, Usable, UseQuery, UseState, UsedItem, Uses};
 
-use self::admin_credentials::Removal;
 use crate::record::AccessRecord;
 use crate::review::routes::{Names, Records};
 use crate::review::{AccessReview, NameScope, Scope, Subject, only};

@@ -27,7 +27,7 @@ const ROUNDS_MAX: usize = 4;
 const NAMED_MAX: usize = 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Removal {
+pub enum Removal {
     Disable,
     Offboard,
     /// The deletion of their user.
@@ -96,9 +96,10 @@ impl People {
         &self,
         caller: &Principal,
         person: &Subject,
+        removal: Removal,
     ) -> Result<Vec<AdminCredential>, AppError> {
         caller.authorize_admin()?;
-        Ok(Box::pin(self.made(caller, person)).await?.admin_credentials().collect())
+        Ok(Box::pin(self.made(caller, person, removal)).await?.admin_credentials().collect())
     }
 
     /// Carries out the decision for a user who is about to be deleted.
@@ -150,7 +151,7 @@ impl People {
         decision: Decision<'_>,
         audit: &AuditContext,
     ) -> Result<(), AppError> {
-        let mut made = match self.made(caller, person).await {
+        let mut made = match self.made(caller, person, removal).await {
             Ok(made) => made,
             // Taking access away must not depend on the access record.
             Err(error) if decision.keep.is_empty() => {
@@ -187,7 +188,7 @@ impl People {
         let failed = |error: AppError| {
             unfinished(format!("and their admin credentials may still work: {error}; run this again"))
         };
-        let mut made = self.made(caller, person).await.map_err(failed)?;
+        let mut made = self.made(caller, person, removal).await.map_err(failed)?;
         for _ in 0..ROUNDS_MAX {
             let revocations = made.revocations();
             if revocations.is_empty() {
@@ -199,25 +200,27 @@ impl People {
             }
             let revoked = Vec::from_iter(made.undecided().into_iter().filter(|it| it.item.is_planned()));
             request::notify(format!("revoked {}", named(&revoked)));
-            made = self.made(caller, person).await.map_err(failed)?;
+            made = self.made(caller, person, removal).await.map_err(failed)?;
         }
         let left = made.undecided();
         if left.is_empty() {
             return Ok(());
         }
         Err(unfinished(format!(
-            "and these admin credentials of theirs still work: {}; replace a password or role ID, revoke your own token \
-             with another one, or pass `--keep ID`",
+            "and all their admin credentials are revoked except these, which still work: {}; replace or revoke each one \
+             yourself, or pass `--keep ID`",
             named(&left)
         )))
     }
 
-    async fn made(&self, caller: &Principal, person: &Subject) -> Result<Made, AppError> {
+    async fn made(&self, caller: &Principal, person: &Subject, removal: Removal) -> Result<Made, AppError> {
+        // The deletion of a user leaves their entity enabled.
+        let disabled = person.id.filter(|_| removal != Removal::Delete);
         let records = self.review.records().await?;
         let holder = person.clone();
         let find = move |review: &AccessReview| {
             let usable = review.usable_credentials_of(&holder, &records)?;
-            Ok((review.admin_routes(&holder, &usable, &records)?, usable))
+            Ok((review.admin_routes(&holder, disabled, &usable, &records)?, usable))
         };
         let (admins, usable) = self.review.blocking(find).await?;
         let mut items = self.route_items(caller, person, &usable)?;
@@ -237,9 +240,20 @@ fn refusal(person: &Subject, removal: Removal, undecided: &[AdminCredential]) ->
         }
     };
     let command = command.literal("--revoke-admin-credentials").operands([operand]);
+    let state = if removal == Removal::Disable && person.is_disabled() {
+        "is disabled, but".to_owned()
+    } else {
+        format!("was NOT {done}, because they")
+    };
+    let manual = Vec::from_iter(undecided.iter().filter(|it| !it.item.is_planned()).map(|it| it.item.id()));
+    let by_hand = if manual.is_empty() {
+        String::new()
+    } else {
+        format!(". You must replace or revoke these yourself: {}", manual.join(", "))
+    };
     AppError::Conflict(format!(
-        "{name} was NOT {done}, because they could get back in with the admin credentials that they made: {}. To revoke \
-         those too, run `{command}`, and add `--keep ID` for each one that a service needs",
+        "{name} {state} could get back in with the admin credentials that they made: {}. To revoke those too, run \
+         `{command}`, and add `--keep ID` for each one that a service needs{by_hand}",
         named(undecided)
     ))
 }

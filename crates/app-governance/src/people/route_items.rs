@@ -34,7 +34,7 @@ const DOUBTFUL: &str = "They may have it, for example because it stems from a lo
     uses it, and revoke it if in doubt.";
 const UNNAMED_SECRET_ID: &str =
     "They created a secret ID for this role at about that time, but an older release did not record which.";
-const PASSWORD: &str = "They can log in with it. Replace it, or delete the user or login role.";
+const PASSWORD: &str = "They can log in with it. Replace it, also in any tool that writes it back, or delete the user or login role.";
 const CHANGED: &str = "They may know it, or have changed it themselves. Unless you know who uses it, replace it or delete the user.";
 const INVITATION: &str = "They may have kept its link. Once it is revoked, invite the user again.";
 

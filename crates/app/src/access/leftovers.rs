@@ -115,7 +115,7 @@ impl Leftovers<'_> {
         Ok(())
     }
 
-    /// The link of an invitation is a share too. It stays, because it belongs to the person who was invited.
+    /// The link of an invitation is a share too. Its sender could use it to join as the person who was invited.
     async fn end_shares(
         &self,
         is_theirs: impl Fn(&str, Option<IdentityId>) -> bool + Send + 'static,
@@ -124,7 +124,7 @@ impl Leftovers<'_> {
         let view = self.replica.view();
         let scan = move || {
             one_time::filter_map(&*view, |row| {
-                let is_share = row.path.as_str() == SHARE_PATH && row.wrapped_accessor.is_none();
+                let is_share = row.path.as_str() == SHARE_PATH;
                 let entity = row.owner.as_ref().and_then(Owner::as_entity);
                 (is_share && is_theirs(row.created_by.as_str(), entity))
                     .then_some((row.fingerprint, row.accessor))

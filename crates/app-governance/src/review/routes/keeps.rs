@@ -47,9 +47,10 @@ impl Keeps {
         }
     }
 
-    /// Whether the item that the list dates `at` is kept. A later token with the same name is not.
+    /// Whether the item that the list dates `at` is kept. A later token with the same name is not, nor a later password.
     pub(crate) fn has(&self, id: &str, at: Timestamp) -> bool {
-        self.items.get(id).is_some_and(|kept| !id.starts_with("token:") || at <= kept.plus(WRITE_DELAY_MAX))
+        let is_replaceable = id.starts_with("token:") || (id.starts_with("/auth/") && id.contains("/users/"));
+        self.items.get(id).is_some_and(|kept| !is_replaceable || at <= kept.plus(WRITE_DELAY_MAX))
     }
 
     /// Whether a token descends from a kept one, or from a login with a kept credential.

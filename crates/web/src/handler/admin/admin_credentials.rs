@@ -5,7 +5,7 @@
 
 use axum::http::StatusCode;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app_governance::people::{AdminCredential, Decision, Item, KeepRequest};
+use hyperion_vault_app_governance::people::{self, AdminCredential, Decision, Item, KeepRequest};
 use hyperion_vault_app_governance::review::Subject;
 use hyperion_vault_audit::Action;
 use hyperion_vault_pipeline::Call;
@@ -24,22 +24,34 @@ const INCLUDE: &str = "include ";
 
 /// A button that removes a person.
 pub(super) struct Removal {
+    kind: people::Removal,
     pub name: &'static str,
     label: &'static str,
     revoking_label: &'static str,
     done: &'static str,
 }
 
-pub(super) const DISABLE: Removal =
-    Removal { name: "disable", label: "Disable", revoking_label: "Revoke and disable", done: "disabled" };
+pub(super) const DISABLE: Removal = Removal {
+    kind: people::Removal::Disable,
+    name: "disable",
+    label: "Disable",
+    revoking_label: "Revoke and disable",
+    done: "disabled",
+};
 pub(super) const OFFBOARD: Removal = Removal {
+    kind: people::Removal::Offboard,
     name: "offboard",
     label: "Offboard",
     revoking_label: "Revoke and offboard",
     done: "offboarded",
 };
-pub(super) const DELETE: Removal =
-    Removal { name: "delete", label: "Delete", revoking_label: "Revoke and delete", done: "deleted" };
+pub(super) const DELETE: Removal = Removal {
+    kind: people::Removal::Delete,
+    name: "delete",
+    label: "Delete",
+    revoking_label: "Revoke and delete",
+    done: "deleted",
+};
 
 pub(super) enum Next {
     Proceed(Decision<'static>),
@@ -62,7 +74,8 @@ impl Removal {
         }
         if value.is_empty() {
             // The removal checks again, and reports a failure to list them.
-            let all = ui.people.admin_credentials(&user.principal, person).await.unwrap_or_default();
+            let all =
+                ui.people.admin_credentials(&user.principal, person, self.kind).await.unwrap_or_default();
             let is_decided = all.iter().all(|it| it.item.is_spared);
             return Ok(if is_decided { Next::Proceed(decision) } else { Next::Ask(all) });
         }
@@ -71,7 +84,7 @@ impl Removal {
         call.audit.set_action(Action::PersonCleanUp, 200);
         let request = KeepRequest { keep: &keep, include: &include };
         Box::pin(ui.people.keep(&user.principal, person, request, &mut call.audit)).await?;
-        Ok(Next::Ask(ui.people.admin_credentials(&user.principal, person).await?))
+        Ok(Next::Ask(ui.people.admin_credentials(&user.principal, person, self.kind).await?))
     }
 
     /// Replaces the content of the page with the credentials, and the button that goes ahead.
