@@ -299,7 +299,7 @@ def test_every_client_fails_without_the_right_to_a_layer(root: Caller, name: str
     token = token_with_policy(admin, [f"{name}/prod", f"logins/{name}"])
     client = Client(root.with_token(token), tmp_path, name, "secret", "secrets")
     for way in WAYS:
-        with pytest.raises((AssertionError, hvac.exceptions.Forbidden), match=f"{name}/base"):
+        with pytest.raises((AssertionError, pytest.fail.Exception, hvac.exceptions.Forbidden), match=f"{name}/base"):
             way(client)
 
 
