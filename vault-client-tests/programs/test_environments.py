@@ -179,15 +179,19 @@ def through_web_ui(client: Client) -> Variables:
     """Downloads the export, with the requests of a browser without scripts."""
     cookies: dict[str, str] = {}
 
+    def remember(response: requests.Response) -> requests.Response:
+        cookies.update((cookie.name, cookie.value or "") for cookie in response.cookies)
+        return response
+
     def submit(path: str, fields: dict[str, str]) -> requests.Response:
         address = client.caller.address + path
-        page = requests.get(address, cookies=cookies, timeout=30)
-        cookies.update(page.cookies.get_dict())
+        page = remember(requests.get(address, cookies=cookies, timeout=30))
         hidden = dict(re.findall(r'name="(form_token|page_id)" value="([^"]*)"', page.text))
         origin = {"Origin": client.caller.address}
-        return requests.post(address, hidden | fields, cookies=cookies, headers=origin, allow_redirects=False, timeout=30)
+        form = hidden | fields
+        return requests.post(address, form, cookies=cookies, headers=origin, allow_redirects=False, timeout=30)
 
-    cookies.update(submit("/ui/sign-in", {"with": "token", "token": client.caller.token or ""}).cookies.get_dict())
+    remember(submit("/ui/sign-in", {"with": "token", "token": client.caller.token or ""}))
     export = submit(f"/ui/compare?project={client.project}", {"export": client.name, "download": "prod"})
     assert export.status_code == requests.codes.ok, export.text
     pairs = (line.split("=", 1) for line in export.text.splitlines())
@@ -263,6 +267,7 @@ def token_for(admin: Client, kind: str) -> str:
 @pytest.mark.parametrize("kind", ["read", "write", "policy", "person", "admin"])
 @pytest.mark.parametrize("paths", [("secret", "secrets"), ("sys/resolved/secret", "batch/resolved")])
 def test_every_caller_gets_the_same_variables_from_every_client(
+    *,
     root: Caller,
     name: str,
     tmp_path: Path,
