@@ -143,8 +143,9 @@ async fn keeping_admin_credentials(company: &Company<'_>, line: &str) -> Value {
         };
         let is_id =
             |word: &&str| ["token:", "secret-id:", "/auth/"].iter().any(|start| word.starts_with(start));
-        let named = Vec::from_iter(refusal.split(' ').filter(is_id).map(str::to_owned));
-        assert!(refusal.contains("was NOT") && named.iter().any(|id| !keep.contains(id)), "{refusal}");
+        let listed = refusal.split_once("To revoke those too").map_or("", |(listed, _)| listed);
+        let named = Vec::from_iter(listed.split(' ').filter(is_id).map(str::to_owned));
+        assert!(named.iter().any(|id| !keep.contains(id)), "{refusal}");
         keep.extend(named);
     }
 }

@@ -141,7 +141,7 @@ async fn lists_the_passwords_that_they_set_and_what_was_made_with_them() {
     let request = json!({"name": "ada", "revoke_admin_credentials": true});
     let failure = post_as(&vault, ADMIN, "admin/people/disable", request, 409).await.to_string();
     assert!(failure.contains("is disabled") && failure.contains("users/kept"), "{failure}");
-    assert!(!failure.contains("users/changed") && !failure.contains("token:spare"), "{failure}");
+    assert!(!failure.contains("users/changed") && failure.contains("token:spare"), "{failure}");
     assert_eq!(status(&vault, &ada, "tokens").await, 403);
 }
 
@@ -292,7 +292,12 @@ async fn does_not_revoke_what_the_next_holder_made_among_many_reissues() {
             issue(&vault, &deploy, "bobs").await;
         }
     }
-    assert_eq!(items(&offboard(&vault).await), ["token:bobs unverified manual"]);
+    assert_eq!(items(&preview(&vault, json!([])).await), ["token:bobs unverified manual"]);
+
+    // It may be hers, so it is named, but it is left to the admin.
+    let request = json!({"name": "ada", "revoke_admin_credentials": true});
+    let failure = post_as(&vault, ADMIN, "admin/people/disable", request, 409).await.to_string();
+    assert!(failure.contains("which still work: token:bobs"), "{failure}");
 }
 
 /// Regression test: after 16 more writes, a bind password left the report once its method was disabled.
