@@ -129,7 +129,6 @@ impl Backups {
         match self.dependencies.replica.check_write(&commands, &names).await {
             Ok(_) => {}
             Err(ChangeError::Failed(refusal @ AppError::Rejected(..))) => return Err(refusal),
-            // For example, a value needs a branch key that only the restore itself would install.
             Err(_) => notify(
                 "cannot tell whether every environment could still start; the restore checks that again",
             ),

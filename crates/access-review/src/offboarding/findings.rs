@@ -47,7 +47,9 @@ impl Verdict {
     #[must_use]
     pub const fn advice(self) -> &'static str {
         match self {
-            Verdict::Unchanged => "It is still in use. Replace it, unless it is harmless.",
+            Verdict::Unchanged => {
+                "It is still in use. Replace it, unless it is harmless. If you have, wait until its grace period ends."
+            }
             Verdict::Elsewhere => "Another listed key still has the value that they saw. Replace it there.",
             Verdict::Unknown => "The vault cannot tell what they have. Check that it no longer works.",
             Verdict::Deleted => "Deleting a secret does not revoke it. Check that it no longer works.",

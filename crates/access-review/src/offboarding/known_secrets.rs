@@ -17,7 +17,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::digests::Digests;
 use hyperion_vault_app::secrets::environments::environment_id;
 use hyperion_vault_core::policy::{Operation, Principal};
-use hyperion_vault_core::secret::VersionNumber;
+use hyperion_vault_core::secret::{SecretFormat, VersionNumber};
 use hyperion_vault_core::state::WHOLE_ENVIRONMENTS_SINCE;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::time::Timestamp;
@@ -179,15 +179,19 @@ impl Comparison<'_> {
         }
         let mut is_identified = false;
         let mut is_comparable = !positions.is_empty();
-        for position in positions {
+        for &position in &positions {
             let Some(stored) = group.secrets.get_mut(position) else { continue };
             stored.is_seen = true;
             let is_rotated = !group.has_copies && self.is_rotated(stored, read, group.is_retargeted);
             let seen = self.see(stored, read, is_rotated).await;
-            group.known.extend(stored.seen.values().flat_map(|seen| &seen.values).map(|(_, hash)| hash));
             is_identified |= matches!(seen, Ok(true));
             is_comparable &= seen.is_ok();
         }
+        if group.has_copies {
+            is_comparable &= self.see_copies(group, &positions, read).await.is_ok();
+        }
+        let seen = group.secrets.iter().flat_map(|stored| stored.seen.values());
+        group.known.extend(seen.flat_map(|seen| &seen.values).map(|(_, hash)| hash));
         if !is_comparable && let Some((caller, name)) = self.people.locate(self.caller, &last_path)? {
             self.projects.doubt(&caller, &name, last);
         }
@@ -242,6 +246,10 @@ impl Comparison<'_> {
                 self.see_version(stored, number, read.part == Seen::Patch(number), is_rotated).await?;
                 return Ok(read.provenance.is_some());
             }
+            // The other role may still have the password of a version that is gone.
+            if created_at.is_none() && stored.alternates() {
+                self.see_version(stored, number, false, false).await?;
+            }
         }
         let earlier = stored.versions.iter().filter(|version| version.created_at <= last.time);
         for number in Vec::from_iter(earlier.map(|version| version.number.get())) {
@@ -250,6 +258,37 @@ impl Comparison<'_> {
             }
         }
         Ok(false)
+    }
+
+    /// If the version that they read from one of `sources` is gone, a copy may still have its value. The versions of the
+    /// copies that are old enough for that then count as seen. A map stays unknown, because it may have got only some keys.
+    async fn see_copies(
+        &mut self,
+        group: &mut Group,
+        sources: &[usize],
+        read: &RecordedRead<'_>,
+    ) -> Result<(), Unreadable> {
+        let Seen::Version(number) = read.part else { return Ok(()) };
+        let last = read.span.last.time;
+        let versions = || sources.iter().filter_map(|&at| group.secrets.get(at)).flat_map(|it| &it.versions);
+        if versions().any(|version| version.number.get() == number && version.created_at <= last) {
+            return Ok(());
+        }
+        let replaced_at = versions().map(|version| version.created_at).filter(|at| *at > last).min();
+        for (position, copy) in group.secrets.iter_mut().enumerate() {
+            if sources.contains(&position) || copy.secret.format == SecretFormat::Map {
+                continue;
+            }
+            // A copy without the history dates its first version by the time of copying.
+            let old = copy.versions.iter().filter(|version| {
+                version.created_at <= last
+                    || version.number.get() == 1 && replaced_at.is_none_or(|at| version.created_at < at)
+            });
+            for number in Vec::from_iter(old.map(|version| version.number.get())) {
+                self.see_version(copy, number, false, false).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Someone who patched a version knows only the keys that it changed.

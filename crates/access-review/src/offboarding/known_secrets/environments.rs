@@ -106,8 +106,12 @@ impl Comparison<'_> {
             };
             for secret in Scan::new(page) {
                 let secret = secret?;
-                if secret.is_readable(self.now) && !grouped_names.contains(&secret.name) {
-                    let mut stored = people.with_history(&people.replica.view(), caller.clone(), secret)?;
+                if secret.hidden.is_some() || grouped_names.contains(&secret.name) {
+                    continue;
+                }
+                let mut stored = people.with_history(&people.replica.view(), caller.clone(), secret)?;
+                // `verify` accepts a version in its grace period even if the current one is deleted.
+                if stored.secret.is_readable(self.now) || !stored.numbers_in_grace(self.now).is_empty() {
                     self.decrypt_current(&mut stored).await;
                     self.results.add(&SecretHistory { at, unknown_at, ..stored }, &known, self.now);
                 }

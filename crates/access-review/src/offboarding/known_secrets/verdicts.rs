@@ -56,8 +56,8 @@ impl Results {
         let in_use = stored.assess(known, now);
         let is_in_grace = in_use.as_ref().is_some_and(|item| item.state == State::Superseded);
         let mut keys = stored.seen_keys();
-        if is_in_grace {
-            keys.note(None, Verdict::Unchanged);
+        for name in stored.keys_in_grace(known, now) {
+            keys.note(name, Verdict::Unchanged);
         }
         for (name, hash) in stored.current.iter().flatten().filter(|(_, hash)| known.contains(hash)) {
             // If they saw a secret before the key became plain, that secret decides the verdict.
@@ -132,11 +132,21 @@ impl SecretHistory {
         })
     }
 
-    /// A version that they did not read can have the same value, as in a copy.
-    fn may_accept_in_grace(&self, known: &Hashes, now: Timestamp) -> bool {
-        let Some(values) = &self.in_grace else { return true };
-        values.iter().any(|(key, hash)| known.contains(hash) && !self.is_plain_now(key.as_ref()))
-            || self.numbers_in_grace(now).iter().any(|number| self.seen.contains_key(number))
+    /// Returns the keys in which a version in its grace period has, or may have, a secret that they saw. A version that they
+    /// did not read can have the same value, as in a copy. `None` stands for the whole secret.
+    fn keys_in_grace(&self, known: &Hashes, now: Timestamp) -> Vec<Option<String>> {
+        if self.current.is_none() {
+            return Vec::new();
+        }
+        let is_unidentified = |number| self.seen.get(number).is_some_and(|seen| seen.values.is_empty());
+        match &self.in_grace {
+            Some(values) if !self.numbers_in_grace(now).iter().any(is_unidentified) => values
+                .iter()
+                .filter(|(key, hash)| known.contains(hash) && !self.saw_only_plain(key.as_ref()))
+                .map(|(key, _)| key.clone())
+                .collect(),
+            _ => vec![None],
+        }
     }
 
     /// Returns the secret's item, or `None` if nothing that the person saw is in use.
@@ -149,7 +159,7 @@ impl SecretHistory {
         } else if self.current.is_none() {
             State::Unverified
         } else {
-            self.may_accept_in_grace(known, now).then_some(State::Superseded)?
+            (!self.keys_in_grace(known, now).is_empty()).then_some(State::Superseded)?
         };
         let mut item = item(self.place.clone(), self.at, state);
         item.keys =

@@ -4,6 +4,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::access::{get_as, post, texts, user, with_userpass};
+use crate::backup::{backup, restore};
 use crate::rotation::{FIRST, SECRET, secret, server};
 use crate::vault::Vault;
 
@@ -44,6 +45,14 @@ async fn a_rotation_must_reach_the_account_that_they_know() {
     assert_eq!(texts(&rotate(&vault).await["verdicts"], "/verdict"), ["rotated"]);
     assert!(!server.can_log_in("app", FIRST));
 
+    // A restore leaves the rotations unproven, but the other role is still known to work.
+    let cy = user(&vault, "cy", json!({"token_policies": ["reader"]})).await;
+    get_as(&vault, &cy, "secrets/db/app").await;
+    assert!(restore(&vault, "?prefix=db/rotator", backup(&vault).await).await.status().is_success());
+    rotate(&vault).await;
+    let report = post(&vault, "admin/people/confirm", json!({"name": "cy"})).await;
+    assert!(texts(&report["exposure"]["items"], "/step").contains(&"rotate"), "{report}");
+
     // Bob sees only a generated password.
     let bob = user(&vault, "bob", json!({"token_policies": ["reader"]})).await;
     let seen = get_as(&vault, &bob, "secrets/db/app").await;
@@ -63,8 +72,6 @@ async fn a_value_is_unchanged_while_any_secret_accepts_it_in_a_grace_period() {
     for (name, accepting) in [("one", "one"), ("two", "two-copy")] {
         let key = json!({"name": name, "kind": "automatic", "rotation_interval_secs": 86_400, "grace_period_secs": 0});
         post(&vault, "secrets", key).await;
-        // The comparison needs the version that they saw.
-        post(&vault, &format!("secret/metadata/{name}"), json!({"max_versions": 5})).await;
         let copy = format!("{name}-copy");
         post(&vault, &format!("secrets/{name}/copy"), json!({"to": copy})).await;
         let seen = get_as(&vault, &ada, &format!("secrets/{name}")).await;

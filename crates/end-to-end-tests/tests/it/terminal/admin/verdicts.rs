@@ -178,6 +178,68 @@ fn a_rotated_value_is_in_use_during_its_grace_period() {
     assert!(!admin.expect(STRICT, 1, "until its grace period ends").contains(CLEAR));
 }
 
+/// Regression test: the copies became `unknown` once a rotation had pruned the source's version.
+#[test]
+fn a_copy_is_in_use_after_the_version_that_they_read_is_gone() {
+    let vault = start();
+    let admin = Cli::admin(&vault);
+    admin.ok("secret put made --kind automatic --rotate-every 30d");
+    admin.ok("secret cp made early");
+    hire(&admin, "ada").ok("secret get made");
+    admin.ok("secret cp --no-history made fixed");
+    admin.ok("secret rotate made");
+    admin.ok("secret cp --no-history made later");
+    admin.ok("user confirm ada --all --yes");
+    assert_eq!(open(&admin), ["early - unchanged", "fixed - unchanged"]);
+    admin.ok("secret rotate early");
+    admin.piped("secret put fixed", "new", 0, "");
+    admin.ok("user confirm ada --all --yes");
+    admin.expect(STRICT, 0, CLEAR);
+}
+
+/// Regression test: a key that had not changed hid the grace period of the others.
+#[test]
+fn a_replaced_key_is_in_use_during_its_grace_period() {
+    let vault = start();
+    let admin = Cli::admin(&vault);
+    store(&admin, "app", "PORT=80 KEY=old");
+    admin.ok("secret put app --keep-value --grace 1d");
+    hire(&admin, "ada").ok("secret get app");
+    store(&admin, "app", "PORT=80 KEY=new");
+    admin.ok("user confirm ada app --key PORT --harmless --yes");
+    admin.ok("user confirm ada --all --yes");
+    assert_eq!(open(&admin), ["app KEY unchanged"]);
+}
+
+#[test]
+fn a_copy_is_in_use_during_its_grace_period_although_its_current_version_is_deleted() {
+    let vault = start();
+    let admin = Cli::admin(&vault);
+    admin.ok("project create shop -e dev");
+    store(&admin, "shop/seen", "KEY=old");
+    store(&admin, "shop/copy", "KEY=old");
+    admin.ok("secret put shop/copy --keep-value --grace 1d");
+    hire(&admin, "ada").ok("secret get shop/seen");
+    store(&admin, "shop/seen", "KEY=new");
+    store(&admin, "shop/copy", "KEY=newer");
+    admin.ok("delete secret/data/shop/copy");
+    admin.ok("user confirm ada --all --yes");
+    assert_eq!(open(&admin), ["shop/copy KEY unchanged"]);
+}
+
+#[test]
+fn a_plain_value_is_settled_during_its_grace_period() {
+    let vault = start();
+    let admin = Cli::admin(&vault);
+    admin.ok("project create shop -e dev");
+    admin.piped("env set PORT --in shop -e dev", "8080", 0, "");
+    admin.ok("env mark --in shop -e dev PORT --plain");
+    admin.ok("secret put shop/dev --keep-value --grace 1d");
+    hire(&admin, "ada").ok("env get PORT --in shop -e dev");
+    admin.piped("env set OTHER --in shop -e dev", "other", 0, "");
+    admin.expect(STRICT, 0, CLEAR);
+}
+
 /// Takes 6 s, because a seed that is written sooner could be the one that she saw.
 #[tokio::test]
 async fn an_overwritten_totp_seed_needs_a_confirmation() {
