@@ -38,17 +38,9 @@ const OTHER_TOOLS: [(&[&str], &str); 12] = [
     (&["log", "logs", "releases", "activity"], "`hyperion-vault env history` lists the changes"),
 ];
 
-pub(crate) fn suggest(
-    mut error: clap::Error,
-    build_root: fn() -> Command,
-    arguments: &[OsString],
-) -> clap::Error {
-    let mut root = build_root();
-    root.build();
-    let command = arguments
-        .iter()
-        .skip(1)
-        .fold(&root, |command, word| command.find_subcommand(word).unwrap_or(command));
+pub(crate) fn suggest(mut error: clap::Error, root: &Command, arguments: &[OsString]) -> clap::Error {
+    let command =
+        arguments.iter().skip(1).fold(root, |command, word| command.find_subcommand(word).unwrap_or(command));
     let words = Vec::from_iter(command.get_bin_name().unwrap_or_default().split(' ').skip(1));
     let unknown = match error.kind() {
         ErrorKind::UnknownArgument | ErrorKind::MissingRequiredArgument => error.get(ContextKind::InvalidArg),

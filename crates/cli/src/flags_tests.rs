@@ -114,7 +114,7 @@ fn an_unknown_option_suggests_the_commands_own() {
         let arguments =
             Vec::from_iter(["hyperion-vault"].into_iter().chain(line.split(' ')).map(OsString::from));
         let error = Cli::command().try_get_matches_from(&arguments).unwrap_err();
-        let message = suggest(error, Cli::command, &arguments).to_string();
+        let message = suggest(error, &crate::all_commands(), &arguments).to_string();
         assert!(message.contains(advice) && !message.contains("zq"), "{line}: {message}");
     }
 }

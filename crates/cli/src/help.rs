@@ -65,6 +65,7 @@ fn shorten_run(run: Command) -> Command {
         let long = argument.get_long_help().or(argument.get_help()).cloned().unwrap_or_default();
         match RUN_OPTIONS.iter().find(|(id, _)| argument.get_id() == *id) {
             Some((_, short)) => argument.long_help(long).help(*short),
+            None if argument.get_id() == "help" => argument,
             None => argument.hide_short_help(true),
         }
     })

@@ -2,7 +2,7 @@
 
 use clap::{Command, CommandFactory};
 
-use super::{Cli, help};
+use super::{Cli, all_commands, help};
 
 /// Collects all commands with their full paths.
 fn collect(command: &Command, path: &str, found: &mut Vec<(String, Command)>) {
@@ -15,9 +15,7 @@ fn collect(command: &Command, path: &str, found: &mut Vec<(String, Command)>) {
 /// Returns every subcommand, excluding the root.
 pub(crate) fn all() -> Vec<(String, Command)> {
     let mut found = Vec::new();
-    let mut command = Cli::command();
-    command.build();
-    collect(&command, "hyperion-vault", &mut found);
+    collect(&all_commands(), "hyperion-vault", &mut found);
     found.split_off(1)
 }
 
@@ -70,6 +68,15 @@ fn clap_definition_is_valid() {
     Cli::command().debug_assert();
 }
 
+/// Defining all commands took most of the time of `run`.
+#[test]
+fn commands_are_defined_only_when_needed() {
+    for command in Cli::command().get_subcommands() {
+        let definitions = command.get_arguments().count() + command.get_subcommands().count();
+        assert_eq!(definitions, 0, "{}", command.get_name());
+    }
+}
+
 #[test]
 fn every_command_is_in_one_group() {
     let command = Cli::command();
@@ -79,7 +86,7 @@ fn every_command_is_in_one_group() {
     names.sort_unstable();
     grouped.sort_unstable();
     assert_eq!(names, grouped, "update GROUPS in help.rs");
-    let text = help::grouped(Cli::command()).render_help().to_string();
+    let text = help::grouped(all_commands()).render_help().to_string();
     assert!(names.iter().all(|name| text.contains(&format!("\n  {name} "))), "{text}");
     let order = ["Usage:", "Daily use:", "\n  secret ", "Operations:", "--address", "Exit codes"];
     assert!(order.map(|part| text.find(part).unwrap()).is_sorted(), "{text}");

@@ -45,7 +45,9 @@ struct Cli {
     command: Command,
 }
 
+// Only the invoked command's arguments are defined. Whatever inspects the others must call `build` first.
 #[derive(Subcommand)]
+#[command(defer = true)]
 enum Command {
     Server(server::ServerArgs),
     Secret(secret::SecretArgs),
@@ -94,11 +96,26 @@ fn main() -> ExitCode {
 }
 
 fn parse(arguments: &[OsString]) -> Cli {
-    help::grouped(Cli::command())
+    match Cli::try_parse_from(arguments) {
+        Ok(cli) => cli,
+        Err(error) if error.kind() == ErrorKind::DisplayVersion => error.exit(),
+        Err(_) => parse_with_help(arguments),
+    }
+}
+
+/// Help and suggestions need every command, and building them all takes longer than most commands do.
+fn parse_with_help(arguments: &[OsString]) -> Cli {
+    help::grouped(all_commands())
         .try_get_matches_from(arguments)
-        .map_err(|error| flags::suggest(error, Cli::command, arguments))
+        .map_err(|error| flags::suggest(error, &all_commands(), arguments))
         .and_then(|matches| Cli::from_arg_matches(&matches))
         .unwrap_or_else(|error| hide_misplaced_secret(suggest_nested_command(error)).exit())
+}
+
+fn all_commands() -> clap::Command {
+    let mut root = Cli::command();
+    root.build();
+    root
 }
 
 /// Parses the command line as if it had `--vault` with the name in the nearest project file.
@@ -192,7 +209,7 @@ fn hide_misplaced_secret(mut error: clap::Error) -> clap::Error {
 fn suggest_nested_command(mut error: clap::Error) -> clap::Error {
     let is_first = error.get(ContextKind::Usage).is_some_and(|usage| usage.to_string().contains(USAGE));
     if let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand).filter(|_| is_first) {
-        let suggestions: Vec<_> = Cli::command()
+        let suggestions: Vec<_> = all_commands()
             .get_subcommands()
             .filter_map(|group| {
                 Some(format!("{} {}", group.get_name(), group.find_subcommand(word)?.get_name()))

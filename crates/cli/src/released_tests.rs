@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::process::ExitCode;
 
-use clap::{Arg, Command, CommandFactory, Parser};
+use clap::{Arg, Command, Parser};
 use hyperion_vault_api::client::ClientError;
 use hyperion_vault_commands::failure::{SpawnError, exit_code, with_hint};
 use hyperion_vault_fixtures::release::{Break, assert_listed, folder, previous};
@@ -29,9 +29,8 @@ struct Argument {
 }
 
 fn current_commands() -> Commands {
-    let (mut found, mut command) = (Commands::new(), Cli::command());
-    command.build();
-    collect(&command, "hyperion-vault", &mut found);
+    let mut found = Commands::new();
+    collect(&crate::all_commands(), "hyperion-vault", &mut found);
     found
 }
 

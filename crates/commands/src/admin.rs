@@ -39,6 +39,7 @@ use crate::remote::{Remote, block_on};
 const NOTHING_TO_CHANGE: &str = "nothing to change; see --help for the options";
 
 #[derive(Subcommand)]
+#[command(defer = true)]
 pub enum AdminCommand {
     User(user::UserArgs),
     Group(group::GroupArgs),
