@@ -72,8 +72,7 @@ async fn deliver(
     watchers: u32,
     schedule: Schedule,
 ) -> anyhow::Result<(Vec<Measurement>, Vec<Verdict>)> {
-    // Lifts the connection limit per address.
-    let vault = Vault::start(environment, 3, &[("VAULT_TRUST_PROXY", "true".to_owned())]).await?;
+    let vault = Vault::start(environment, 3, &[]).await?;
     let (leader, follower) = vault.leader_and_follower().await?;
     let writer = vault.client_of(leader)?;
     let reader = vault.client_of(follower)?;

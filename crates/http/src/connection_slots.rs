@@ -20,6 +20,8 @@ use super::serve::ConnectionLimits;
 
 /// IPv6 clients are grouped by /64, because one client usually controls at least that much (RFC 6177 §2).
 const CLIENT_PREFIX_BITS: u32 = 64;
+/// This fraction of the regular slots is only for clients that are below the per-client limit.
+const RESERVE_DIVISOR: usize = 4;
 
 pub(super) struct ConnectionSlots {
     limits: ConnectionLimits,
@@ -85,7 +87,6 @@ impl ConnectionSlots {
         if is_over_client_limit && self.client_warnings.allows(&client.to_string()) {
             tracing::warn!(
                 %client,
-                limit = self.limits.connections_per_address_max,
                 "per-address limit reached, so further connections serve only health checks; reuse connections, or \
                  use the PROXY protocol if this is a load balancer"
             );
@@ -157,7 +158,9 @@ impl ConnectionSlot {
 
     fn is_over_client_limit(&self, holders: &Holders) -> bool {
         let count = holders.counts.get(&self.client).copied().unwrap_or_default();
-        !self.is_exempt && count >= self.slots.limits.connections_per_address_max
+        let ConnectionSlots { limits, regular, .. } = &*self.slots;
+        let is_scarce = regular.available_permits() <= limits.connections_max / RESERVE_DIVISOR;
+        !self.is_exempt && is_scarce && count >= limits.connections_per_address_max
     }
 
     fn make_regular(&self, holders: &mut Holders, permit: OwnedSemaphorePermit) {
@@ -219,24 +222,36 @@ mod tests {
             ("192.0.2.1", "192.0.2.1", "192.0.2.2"),
             ("2001:db8:0:1::1", "2001:db8:0:1:ffff:ffff:ffff:ffff", "2001:db8:0:2::1"),
         ] {
-            let slots = slots(10, 1);
-            let _one = admit(&slots, one);
+            let slots = slots(4, 1);
+            let _held = [one; 3].map(|address| admit(&slots, address));
             assert!(admit(&slots, same).is_spare(), "{same} must share a limit with {one}");
             assert!(!admit(&slots, other).is_spare(), "{other} must not share a limit with {one}");
         }
     }
 
     #[tokio::test]
+    async fn a_fleet_at_one_address_leaves_a_quarter_for_other_clients() {
+        let slots = ConnectionSlots::new(ConnectionLimits::default());
+        let take_all = |address| {
+            Vec::from_iter(
+                std::iter::repeat_with(|| admit(&slots, address)).take_while(|slot| !slot.is_spare()),
+            )
+        };
+        let held = ["192.0.2.1", "192.0.2.2", "192.0.2.3"].map(take_all);
+        assert_eq!(held.each_ref().map(Vec::len), [3_072, 256, 256]);
+    }
+
+    #[tokio::test]
     async fn removes_client_after_last_connection() {
-        let slots = slots(10, 2);
-        let [one, two] = [(); 2].map(|()| admit(&slots, "192.0.2.1"));
+        let slots = slots(4, 2);
+        let [one, two, three] = [(); 3].map(|()| admit(&slots, "192.0.2.1"));
         assert!(admit(&slots, "192.0.2.1").is_spare());
-        drop(one);
+        drop((one, two));
         assert_eq!(slots.holders().counts.len(), 1);
-        drop(two);
+        drop(three);
         assert_eq!(slots.holders().counts.len(), 0);
         assert_eq!(slots.holders().spare.len(), 0);
-        assert_eq!(slots.regular.available_permits(), 10);
+        assert_eq!(slots.regular.available_permits(), 4);
     }
 
     #[tokio::test]

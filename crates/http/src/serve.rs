@@ -50,8 +50,8 @@ use super::tls::ReloadableTls;
 
 /// Maximum number of concurrent connections. The process's file descriptor limit should be higher.
 pub const CONNECTIONS_MAX: usize = 4_096;
-/// Maximum number of concurrent connections per IPv4 address or IPv6 /64 prefix.
-pub const CONNECTIONS_PER_ADDRESS_MAX: usize = 256;
+/// See [`ConnectionLimits::connections_per_address_max`].
+const CONNECTIONS_PER_ADDRESS_MAX: usize = 256;
 /// Maximum number of further connections, which serve only health checks.
 pub const SPARE_CONNECTIONS_MAX: usize = 128;
 /// Maximum combined size of a request's headers.
@@ -79,7 +79,8 @@ pub struct PeerCertificates(pub Arc<[CertificateDer<'static>]>);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnectionLimits {
     pub connections_max: usize,
-    /// Limit per IPv4 address or IPv6 /64 prefix.
+    /// Limit per IPv4 address or IPv6 /64 prefix. It applies only to the last quarter of `connections_max`, because
+    /// a whole fleet can be behind one NAT address.
     pub connections_per_address_max: usize,
     /// How many connections over either limit are kept open, to see whether they are health checks. At least 1.
     pub spare_connections_max: usize,

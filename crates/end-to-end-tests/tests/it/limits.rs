@@ -184,9 +184,11 @@ async fn returns_large_batch_in_full() {
 /// Regression test: excess connections were closed without a trace at the default log level.
 #[tokio::test]
 async fn rejected_connections_log_one_warning() {
-    let mut vault = Vault::start(&[]);
+    let mut vault = Vault::prepare(&[]);
+    vault.limit_connections();
+    vault.resume();
     let mut connections = Vec::new();
-    for _ in 0..256 + 10 {
+    for _ in 0..312 + 10 {
         connections.push(TcpStream::connect(vault.address()).await.unwrap());
     }
     expect(vault.request(Method::GET, "/v1/secrets/a"), 503).await;

@@ -77,6 +77,11 @@ impl Vault {
         self
     }
 
+    /// From the next start, the node accepts 416 connections, and 312 from one address.
+    pub(crate) fn limit_connections(&mut self) {
+        self.launcher.extend(["prlimit", "--nofile=832"].map(str::to_owned));
+    }
+
     /// Changes a setting for the next start.
     pub(crate) fn set(&mut self, name: &str, value: &str) {
         self.settings.insert(name.to_owned(), value.to_owned());

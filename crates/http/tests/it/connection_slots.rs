@@ -104,17 +104,27 @@ async fn closes_http2_connection_with_unread_response() {
     assert!(start.elapsed() >= IDLE_MAX, "closed too early, after {:?}", start.elapsed());
 }
 
-#[tokio::test]
-async fn limits_connections_per_address() {
-    let limits = ConnectionLimits { connections_per_address_max: 2, ..ConnectionLimits::default() };
-    let server = TestServer::start(limits.clone(), None).await;
-    let (greedy, other) = ([127, 0, 0, 1], [127, 0, 0, 2]);
+/// The last quarter of the slots is for other addresses.
+fn three_per_address() -> ConnectionLimits {
+    ConnectionLimits { connections_max: 4, connections_per_address_max: 1, ..ConnectionLimits::default() }
+}
+
+async fn hold(server: &TestServer, client: [u8; 4], count: usize) -> Vec<TcpStream> {
     let mut connections = Vec::new();
-    for _ in 0..2 {
-        let mut stream = server.connect_from(greedy).await;
-        get_until(&mut stream, "/peer", "127.0.0.1").await;
+    for _ in 0..count {
+        let mut stream = server.connect_from(client).await;
+        get_until(&mut stream, "/peer", "127.0.0.").await;
         connections.push(stream);
     }
+    connections
+}
+
+#[tokio::test]
+async fn limits_connections_per_address() {
+    let limits = three_per_address();
+    let server = TestServer::start(limits.clone(), None).await;
+    let (greedy, other) = ([127, 0, 0, 1], [127, 0, 0, 2]);
+    let mut connections = hold(&server, greedy, 3).await;
     let start = Instant::now();
     let mut excess = server.connect_from(greedy).await;
     excess.write_all(get_request("/peer").as_bytes()).await.unwrap();
@@ -148,7 +158,7 @@ async fn is_served(client: [u8; 4], server: &TestServer) -> bool {
 /// Regression test: clients behind a load balancer used up its connections, so its health checks failed.
 #[tokio::test]
 async fn serves_health_checks_over_either_limit() {
-    for (connections_max, connections_per_address_max) in [(1, 10), (10, 1)] {
+    for (connections_max, connections_per_address_max) in [(3, 10), (4, 1)] {
         let limits = ConnectionLimits {
             connections_max,
             connections_per_address_max,
@@ -156,8 +166,7 @@ async fn serves_health_checks_over_either_limit() {
             ..ConnectionLimits::default()
         };
         let server = TestServer::start(limits.clone(), None).await;
-        let mut regular = server.connect().await;
-        get_until(&mut regular, "/peer", "127.0.0.1").await;
+        let mut regular = hold(&server, [127, 0, 0, 1], 3).await;
         let start = Instant::now();
         let mut silent = Vec::new();
         for _ in 0..20 {
@@ -170,16 +179,14 @@ async fn serves_health_checks_over_either_limit() {
             assert_eq!(read_to_close(evicted).await, "");
         }
         assert!(start.elapsed() < limits.headers_max, "the silent connections were not evicted");
-        get_until(&mut regular, "/peer", "127.0.0.1").await;
+        get_until(&mut regular[0], "/peer", "127.0.0.1").await;
     }
 }
 
 #[tokio::test]
 async fn health_check_does_not_unlock_an_http2_connection() {
-    let limits = ConnectionLimits { connections_per_address_max: 1, ..ConnectionLimits::default() };
-    let server = TestServer::start(limits, None).await;
-    let mut regular = server.connect().await;
-    get_until(&mut regular, "/peer", "127.0.0.1").await;
+    let server = TestServer::start(three_per_address(), None).await;
+    let regular = hold(&server, [127, 0, 0, 1], 3).await;
     let (mut sender, _connection) = http2(&server).await;
     for (path, status) in [("/health", 200), ("/peer", 503)] {
         assert_eq!(sender.send_request(get(path)).await.unwrap().status(), status);
@@ -196,11 +203,8 @@ async fn only_trusted_proxies_exceed_per_address_limit() {
     for (proxies, client, is_exempt) in
         [(listed.clone(), 2, true), (listed, 3, false), (ProxyTrust::Peer, 3, true)]
     {
-        let limits =
-            ConnectionLimits { connections_per_address_max: 1, proxies, ..ConnectionLimits::default() };
-        let server = TestServer::start(limits, None).await;
-        let mut first = server.connect_from([127, 0, 0, client]).await;
-        get_until(&mut first, "/peer", "127.0.0.").await;
+        let server = TestServer::start(ConnectionLimits { proxies, ..three_per_address() }, None).await;
+        let _held = hold(&server, [127, 0, 0, client], 3).await;
         assert_eq!(is_served([127, 0, 0, client], &server).await, is_exempt, "127.0.0.{client}");
     }
 }

@@ -140,10 +140,11 @@ async fn unfinished_header_times_out() {
 
 #[tokio::test]
 async fn connection_limit_applies_to_each_client() {
-    let server =
-        start(ConnectionLimits { connections_per_address_max: 1, ..ConnectionLimits::default() }).await;
+    let limits =
+        ConnectionLimits { connections_max: 8, connections_per_address_max: 1, ..Default::default() };
+    let server = start(limits).await;
     let mut open = Vec::new();
-    for (client, status) in [(1, "200"), (2, "200"), (3, "200"), (2, "503")] {
+    for (client, status) in [(1, "200"); 6].into_iter().chain([(1, "503"), (2, "200"), (2, "503")]) {
         let header = format!("PROXY TCP4 192.0.2.{client} 192.0.2.99 1 2\r\n");
         let mut stream = send(&server, BALANCER, header.as_bytes(), "/peer").await;
         read_until(&mut stream, &format!("HTTP/1.1 {status} ")).await;

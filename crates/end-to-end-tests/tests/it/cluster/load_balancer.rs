@@ -80,6 +80,7 @@ async fn clients_do_not_crowd_out_health_checks() {
     const CHECKS: Duration = Duration::from_millis(4_500);
     let Some(mut cluster) = Cluster::prepare_for_haproxy(1) else { return };
     cluster.unset(1, "VAULT_PROXY_PROTOCOL_FROM");
+    cluster.nodes.values_mut().for_each(Vault::limit_connections);
     cluster.start_all().await;
     create(&cluster, "a").await;
     let proxy = HaProxy::start(&cluster, RELEASED_CONFIG).await;
