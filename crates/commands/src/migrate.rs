@@ -12,7 +12,6 @@ use clap::Args;
 use hyperion_vault_api::client::{Client, ClientConfig};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_migrate::{Migration, MigrationError, Options, Progress, Rename, SourceServer};
-use hyperion_vault_platform::OsEntropy;
 use indicatif::ProgressBar;
 
 use crate::failure::{with_hint, with_source_hint};
@@ -114,7 +113,6 @@ pub fn run(args: &MigrateArgs) -> anyhow::Result<ExitCode> {
             transition: transition::requested(args)?,
         },
         progress: &bar,
-        entropy: &OsEntropy,
     };
     crate::token_renewer::renew_until_exit(&args.remote)?;
     let result = block_on(async { migration.run().await.map_err(explain) });

@@ -6,7 +6,6 @@ mod ldap_aliases;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hyperion_vault_core::ports::Entropy;
 use serde_json::{Value, json};
 
 use crate::error::{MigrationError, StepResult};
@@ -148,11 +147,7 @@ impl Method {
     }
 }
 
-pub(crate) async fn copy_settings(
-    run: &Run<'_>,
-    methods: Option<&Methods>,
-    entropy: &dyn Entropy,
-) -> Result<(), MigrationError> {
+pub(crate) async fn copy_settings(run: &Run<'_>, methods: Option<&Methods>) -> Result<(), MigrationError> {
     let Some(methods) = methods else { return Ok(()) };
     let comparison = Comparison::new(run, methods).await?;
     for method in methods.values().filter(|method| !matches!(method.copy, MethodCopy::Missing)) {
@@ -179,7 +174,7 @@ pub(crate) async fn copy_settings(
         let review = MethodReview::new(run, &comparison, method, &config).await?.with_difference(difference);
         let copy = async |name: String| {
             let path = format!("{folder}/{name}");
-            review.guard(run, &path, copy_role(run, &path, kind, entropy)).await
+            review.guard(run, &path, copy_role(run, &path, kind)).await
         };
         // Setting the password of `Ada` makes the source list that name beside `ada`, although they are one user.
         let names = run.list(&folder).await?.into_iter();
@@ -226,7 +221,7 @@ async fn report_revocation_lists(run: &Run<'_>, mount: &str) -> Result<(), Migra
     Ok(())
 }
 
-async fn copy_role(run: &Run<'_>, path: &str, kind: &str, entropy: &dyn Entropy) -> StepResult<()> {
+async fn copy_role(run: &Run<'_>, path: &str, kind: &str) -> StepResult<()> {
     let Some(role) = run.source.read::<Fields>(path).await? else { return Ok(()) };
     let mut resource = Resource::new(Item::at(path), Kind::ClusterSettings, settings(role));
     // Vault omits these fields while they are unset.
@@ -242,14 +237,9 @@ async fn copy_role(run: &Run<'_>, path: &str, kind: &str, entropy: &dyn Entropy)
     match kind {
         "approle" => copy_app_role(run, resource).await,
         "userpass" => {
-            let problem = "Passwords can't be read. A copied user has a random one until it is replaced.";
+            let problem = "Passwords can't be read. A copied user has none until one is set.";
             report_left_behind(run, path, problem, "Write a new password to PATH/password.");
-            let mut password = [0; 32];
-            entropy.fill(&mut password);
-            resource
-                .created_with(path, json!({"password": hex::encode(password), "credentials_at_source": true}))
-                .copy(run)
-                .await
+            resource.created_with(path, json!({"credentials_at_source": true})).copy(run).await
         }
         _ => {
             if fields::is_set(&resource.wanted, "groups_claim") && !run.source.is_native {

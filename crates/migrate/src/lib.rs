@@ -41,7 +41,6 @@ mod unsupported;
 use std::path::PathBuf;
 
 use hyperion_vault_api::client::Client;
-use hyperion_vault_core::ports::Entropy;
 
 pub use error::MigrationError;
 pub use mounts::{InvalidRename, Rename};
@@ -86,8 +85,6 @@ pub struct Migration<'a> {
     pub nodes: Vec<Client>,
     pub options: Options,
     pub progress: &'a dyn Progress,
-    /// Generates the initial passwords of users.
-    pub entropy: &'a dyn Entropy,
 }
 
 impl Migration<'_> {
@@ -96,7 +93,7 @@ impl Migration<'_> {
     /// # Errors
     /// [`MigrationError`] if the run can't start or continue.
     pub async fn run(self) -> Result<Report, MigrationError> {
-        let Migration { mut source, destination, nodes, options, progress, entropy } = self;
+        let Migration { mut source, destination, nodes, options, progress } = self;
         let destination =
             Destination::new(destination.allowing_tokenless_reads(options.allows_tokenless_reads));
         preflight::check_nodes(&nodes, options.allows_tokenless_reads).await?;
@@ -119,7 +116,7 @@ impl Migration<'_> {
         if options.copies_logins {
             identity::copy(&run, methods.as_ref()).await?;
             mfa::copy(&run, methods.as_ref()).await?;
-            auth::copy_settings(&run, methods.as_ref(), entropy).await?;
+            auth::copy_settings(&run, methods.as_ref()).await?;
         }
         for mount in &mounts {
             match mount.engine {

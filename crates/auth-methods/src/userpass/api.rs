@@ -2,6 +2,7 @@
 
 use hyperion_vault_auth::Verb::{Read, Write};
 use hyperion_vault_auth::token_fields::{self, TokenFields};
+use hyperion_vault_auth::transition::AT_SOURCE;
 use hyperion_vault_auth::{
     AuthError, Method, Request, Response, TokenSettingsInput, invalid, invitation, required,
 };
@@ -11,6 +12,7 @@ use serde::Serialize;
 use zeroize::Zeroizing;
 
 use super::UserPassMethod;
+use super::passwords::unmatchable_hash;
 
 inputs! {
     pub(super) struct UserFields {
@@ -44,10 +46,12 @@ pub(super) async fn manage(
     }
 }
 
-/// A new user requires a password.
+/// A new user requires a password, unless it is still at the source of a migration.
 async fn write_user(method: &UserPassMethod, request: &mut Request<'_>) -> Result<Response, AuthError> {
     let WriteOnly(password) = UserFields::default().updated(request.fields)?.password;
     let token = token_fields::read(request.fields)?;
+    let is_at_source = request.fields.flag(AT_SOURCE.name)? == Some(true);
+    let placeholder = is_at_source.then(|| unmatchable_hash(request.host.random()));
     let password = match password.is_empty() {
         false => Some(WrittenPassword::hash(method, request, password).await?),
         true => None,
@@ -55,7 +59,8 @@ async fn write_user(method: &UserPassMethod, request: &mut Request<'_>) -> Resul
     let change = |old: Option<User>| {
         let (old_hash, old_token) = old.map(|old| (old.password_hash, old.token)).unzip();
         let written = password.as_ref().map(|password| password.replacing(old_hash.as_ref()));
-        let password_hash = written.or(old_hash).ok_or_else(|| invalid("password", "is missing"))?;
+        let password_hash = written.or(old_hash).or_else(|| placeholder.clone());
+        let password_hash = password_hash.ok_or_else(|| invalid("password", "is missing"))?;
         Ok(User { password_hash, fallback: None, token: token.apply(old_token.unwrap_or_default())? })
     };
     request.change(change).await

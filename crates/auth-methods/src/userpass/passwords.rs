@@ -23,6 +23,14 @@ pub(super) const SALT_BYTES: usize = 16;
 const DUMMY_HASH: &str =
     "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 
+/// Returns a hash that no password matches, and that takes the usual time to verify. It needs a salt of its own, because
+/// a restore takes equal hashes for the same password.
+pub(super) fn unmatchable_hash(salt: [u8; SALT_BYTES]) -> GuardedBytes {
+    // Hex digits are valid Base64.
+    let salt = format!("${}$", hex::encode(salt));
+    GuardedBytes::new(DUMMY_HASH.replace("$AAAAAAAAAAAAAAAAAAAAAA$", &salt).into_bytes())
+}
+
 /// Hashes passwords with Argon2id using 19 MiB, two passes and one lane: the `argon2` defaults and the minimum in
 /// OWASP's Password Storage Cheat Sheet. Each hash stores its parameters, so it stays valid if they change.
 pub(super) struct Passwords {
@@ -98,6 +106,13 @@ mod tests {
         assert!(passwords.verify(text("right"), Some(hash.clone())).await.unwrap());
         assert!(!passwords.verify(text("wrong"), Some(hash)).await.unwrap());
         assert!(!passwords.verify(text("right"), None).await.unwrap());
+    }
+
+    #[tokio::test]
+    async fn no_password_matches_a_placeholder() {
+        let hash = unmatchable_hash([7; SALT_BYTES]);
+        assert!(hash != unmatchable_hash([8; SALT_BYTES]));
+        assert!(!Passwords::default().verify(Zeroizing::default(), Some(hash)).await.unwrap());
     }
 
     #[test]
