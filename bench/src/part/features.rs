@@ -16,6 +16,7 @@ use anyhow::ensure;
 
 use self::case::{Case, Goal};
 use self::cases::GROUPS;
+pub(super) use self::data::Data;
 use self::stand_in::StandIn;
 use self::table::Row;
 use self::world::World;

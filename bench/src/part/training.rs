@@ -1,6 +1,10 @@
 //! Exercises a build that is instrumented for profile-guided optimization. It measures nothing.
 
+use std::path::Path;
+
+use super::features::Data;
 use crate::deployment::{CONNECTIONS, Deployment};
+use crate::load::Load;
 use crate::servers::{Environment, Operation, Tls, UPDATED_SECRETS};
 use crate::{authority, workloads};
 
@@ -16,6 +20,7 @@ pub(crate) async fn run(environment: &Environment) -> anyhow::Result<()> {
     for (nodes, requests) in STAGES {
         let mut servers = Deployment::start(environment, &[], nodes, Some(&tls)).await?;
         send_requests(&servers, &tls, requests).await?;
+        read_environment(&servers, home.path(), requests).await?;
         // A process writes its profile when it exits, and not when it is killed.
         for node in &mut servers.vault.nodes {
             node.terminate().await?;
@@ -34,6 +39,19 @@ async fn send_requests(servers: &Deployment, tls: &Tls, requests: u32) -> anyhow
     let (leader, _) = servers.vault.leader_and_follower().await?;
     for operation in NATIVE_OPERATIONS {
         subject.app.send_load(&operation.load(leader, CONNECTIONS), requests).await?;
+    }
+    Ok(())
+}
+
+/// Reads an environment with layers, as Vault's clients and `run` do.
+async fn read_environment(servers: &Deployment, folder: &Path, requests: u32) -> anyhow::Result<()> {
+    let admin = &servers.own()?.admin;
+    let token = Data { admin, folder, scale: 1 }.add_layered_project("store").await?;
+    for (path, header) in
+        [("secret/data/store/prod", "X-Vault-Token:"), ("batch/resolved/store/prod", "Authorization: Bearer")]
+    {
+        let load = Load { headers: vec![format!("{header} {token}")], ..admin.load(path, None, CONNECTIONS) };
+        admin.send_load(&load, requests).await?;
     }
     Ok(())
 }

@@ -29,6 +29,7 @@ const READS: &[Case] = &[
         .goals(&[AtMostTwice(ServerCpu, &PLAIN_READ)]),
     case("Resolved read", Native("GET batch/resolved/shop/prod"), &[Scaled(r#"":"0123456789"#, 45), Lacks("${")]).by("$SERVICE").concurrent(),
     case("`run`", Cli("hv run --in shop -e prod -- env"), RESOLVED).by("$SERVICE"),
+    case("`env list`", Cli("hv env list --in shop -e prod"), &[Scaled("SETTING_", 50)]),
     case("`env export`", Cli("hv env export --in shop -e prod"), RESOLVED),
     case("Export", Ui("/ui/secrets/shop/prod do=download"), RESOLVED),
     case("`env push` to Heroku", Cli("echo $RUN > pushed; HEROKU_HOST=$STAND_IN HEROKU_API_KEY=key hv env push --in shop -e prod --to heroku:app$RUN --yes"), &[Scaled("SETTING_", 50)])
@@ -36,6 +37,10 @@ const READS: &[Case] = &[
 ];
 
 const PROMPT: &[Goal] = &[AtMost(Wall, 100.0)];
+const PROPOSE: Step = Cli(
+    "export VAULT_TOKEN=$ADMIN; hv project grant bank t000-user1 --write prod && hv project approvals bank -e prod --on && \
+     VAULT_TOKEN=$OWNER hv env set KEY_1 --in bank -e prod --propose --reason test <<< approved-$RUN > proposed",
+);
 const CHANGED: &[Check] = &[Has(r#""id":""#)];
 
 #[rustfmt::skip]
@@ -54,6 +59,11 @@ const CHANGES: &[Case] = &[
         r#"{"map": "blog/staging", "op": "set", "name": "RELEASE", "value": "$RUN"},"#,
         r#"{"map": "blog/prod", "op": "set", "name": "RELEASE", "value": "$RUN"}]}"#,
     )), CHANGED).goals(PROMPT),
+    case("`env mark`", Cli("hv env mark PROD_0 --in blog -e prod --note $RUN"), &[Has("blog/prod")]),
+    case("Propose a change", Cli("hv env set KEY_0 --in bank -e prod --propose --reason test <<< $RUN"), &[Has("proposed")]).by("$OWNER")
+        .after(PROPOSE),
+    case("Approve a change", Cli("hv env approve $(cut -d ' ' -f 2 proposed) --yes"), &[Has("applied")]).once().after(PROPOSE)
+        .then(Cli("hv env get KEY_1 --in bank -e prod"), &[Has("approved-")]),
 ];
 
 const RIPGREP: Case = case("`rg -F`, for comparison", Cli("rg -F -n -f values log"), &[Times("key=", 1)]);
@@ -62,6 +72,8 @@ const RIPGREP: Case = case("`rg -F`, for comparison", Cli("rg -F -n -f values lo
 const LOGS: &[Case] = &[
     case("`env scan`", Cli("hv env scan --in keys log; [ $? = 1 ]"), &[Times("log:", 1), Has("KEY_0 in keys/prod")])
         .goals(&[AtMostTwice(Wall, &RIPGREP), AtMost(ClientMemory, 64.0)]),
+    case("`env scan` of a gzip file", Cli("hv env scan --in keys log.gz; [ $? = 1 ]"), &[Has("KEY_0 in keys/prod")])
+        .after(Cli("gzip -1 < log > log.gz")).goals(&[AtMost(ClientMemory, 64.0)]),
     case("`run --mask`", Cli("hv run --in keys -e prod --mask -- cat log | tail -c 100"), &[Has("ms\nkey=***\n")])
         .goals(&[AtMost(ClientMemory, 64.0)]),
 ];
@@ -145,6 +157,9 @@ const IMPORTS: &[Case] = &[
     case("`secret import` from Chrome", Cli("hv secret import chrome.csv --from chrome --into logins --yes"), &[]).once().then(Cli("hv secret list logins"), &[Scaled("/site", 200)]),
     case("`secret export` of a folder", Cli("hv secret export exported/"), &[Scaled("KEY_", 200)])
         .after(Cli("hv secret import each.env --each --into exported --yes")),
+    case("`restore` of an unchanged folder", Cli("hv restore vault.jsonl --prefix same/ --yes"), &[]).once()
+        .after(Cli("hv secret import chrome.csv --from chrome --into same --yes && rm -f vault.jsonl && hv backup vault.jsonl"))
+        .then(Cli("hv secret list same/"), &[Scaled("/site", 200)]),
     case("`secret mv` of a folder", Cli("hv secret mv old/ new/"), &[]).once()
         .after(Cli("hv secret import chrome.csv --from chrome --into old --yes"))
         .then(Cli("hv secret list new/"), &[Scaled("/site", 200)]),

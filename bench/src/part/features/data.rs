@@ -29,10 +29,10 @@ const LOG_BLOCKS: u32 = 10;
 const PLAINTEXT_BYTES: usize = 100_000;
 const SSH_KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFhmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZm";
 
-pub(super) struct Data<'a> {
-    pub(super) admin: &'a VaultApi,
-    pub(super) folder: &'a Path,
-    pub(super) scale: u32,
+pub(crate) struct Data<'a> {
+    pub(crate) admin: &'a VaultApi,
+    pub(crate) folder: &'a Path,
+    pub(crate) scale: u32,
 }
 
 impl Data<'_> {
@@ -40,13 +40,15 @@ impl Data<'_> {
     pub(super) async fn add(&self, postgres: &Postgres, stand_in: &StandIn) -> anyhow::Result<Variables> {
         self.add_blog().await?;
         self.add_keys().await?;
+        let accounts = self.variables(|number| (format!("KEY_{number}"), random_value(number)));
+        self.add_project("bank", &[("prod", accounts)], 0).await?;
         self.add_engines(postgres, stand_in).await?;
         self.write_imports()?;
         let plaintext = "plaintext ".repeat(PLAINTEXT_BYTES / 10).repeat(self.scale as usize);
         fs::write(self.folder.join("plaintext"), plaintext)?;
         let item = json!({"plaintext": BASE64_STANDARD.encode(VALUE)});
         Ok(Variables::from([
-            ("SERVICE", self.add_shop().await?),
+            ("SERVICE", self.add_layered_project("shop").await?),
             ("OWNER", self.add_access_requests().await?),
             ("CSR", self.add_certificates().await?.to_string()),
             ("MAP", self.variables(|number| (format!("KEY_{number}"), VALUE.to_owned())).to_string()),
@@ -82,9 +84,9 @@ impl Data<'_> {
         Ok(())
     }
 
-    /// Spreads the variables over `shop/prod` and three layers, and stores the result as the map `shop/flat`. Every tenth
-    /// refers to another. Returns a token that was issued to read both.
-    async fn add_shop(&self) -> anyhow::Result<String> {
+    /// Spreads the variables over the project's `prod` and three layers, and stores the result as its map `flat`. Every
+    /// tenth refers to another. Returns a token that was issued to read both.
+    pub(crate) async fn add_layered_project(&self, name: &str) -> anyhow::Result<String> {
         let admin = self.admin;
         let variable = |number: u32| {
             let value = match number % 10 {
@@ -96,11 +98,12 @@ impl Data<'_> {
         let share = |first| (first..VARIABLES * self.scale).step_by(4).map(variable).collect();
         let environments =
             [("company", share(0)), ("team", share(1)), ("base", share(2)), ("prod", share(3))];
-        self.add_project("shop", &environments, 3).await?;
-        let resolved = admin.get("sys/resolved/secret/data/shop/prod").await?;
-        admin.post("secret/data/shop/flat", &json!({"data": resolved.pointer("/data/data")})).await?;
-        admin.write_policy("flat", &[("secret/data/shop/flat", &["read"])]).await?;
-        let token = json!({"name": "shop", "roles": ["shop-prod-read"], "policies": ["flat"]});
+        self.add_project(name, &environments, 3).await?;
+        let resolved = admin.get(&format!("sys/resolved/secret/data/{name}/prod")).await?;
+        let flat = format!("secret/data/{name}/flat");
+        admin.post(&flat, &json!({"data": resolved.pointer("/data/data")})).await?;
+        admin.write_policy("flat", &[(&flat, &["read"])]).await?;
+        let token = json!({"name": name, "roles": [format!("{name}-prod-read")], "policies": ["flat"]});
         text(&admin.post_native("tokens", &token).await?, "/token")
     }
 
