@@ -1,4 +1,4 @@
-"""The deliberate differences that docs/guides/ssh.md lists."""
+"""The deliberate differences that docs/reference/ssh.md lists."""
 
 from .rule import Case, end_sequence, rule_list
 

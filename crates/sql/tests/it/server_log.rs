@@ -12,7 +12,7 @@ const NEW: &str = "c0rrect-horse-battery-staple";
 
 /// Creates the rotation function from the documentation and grants access to it.
 fn create_function(server: &Server) {
-    let document = include_str!("../../../../docs/guides/rotation.md");
+    let document = include_str!("../../../../docs/reference/rotation.md");
     server.sql(document.split("```sql\n").nth(1).unwrap().split("```").next().unwrap());
     server.sql("GRANT USAGE ON SCHEMA replica TO rotator");
 }

@@ -10,7 +10,7 @@ use crate::vault::Vault;
 
 /// Extracts the recommended SQL function from the documentation.
 fn function() -> &'static str {
-    let document = include_str!("../../../../../docs/guides/rotation.md");
+    let document = include_str!("../../../../../docs/reference/rotation.md");
     document.split("```sql\n").nth(1).unwrap().split("```").next().unwrap()
 }
 
