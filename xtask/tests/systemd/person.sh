@@ -17,7 +17,7 @@ enter() {
 answer() {
     local deadline=$((SECONDS + 60))
     while (($# > 0 && SECONDS < deadline)) && sleep 0.2 && [ -e "$screen" ]; do
-        if [[ $(tail -n 1 "$screen") == *"$1: " ]]; then
+        if [[ $(tail -n 1 "$screen") == *"$1"?(:)" " ]]; then
             echo "$2"
             shift 2
         fi
@@ -58,4 +58,10 @@ accept_invitation() {
 # Enters the lines $2, which begin with a login of the user $1. Further prompts and answers may follow.
 log_in() {
     enter "$2" Password "$password" 'MFA code' "$(next_code "$1")" "${@:3}"
+}
+
+# Like `log_in`, on a computer that has saved no login. $3 is empty, or the prompt that offers the project's vault.
+log_in_first() {
+    inside rm -rf .config/hyperion-vault
+    enter "$2" ${3:+"$3" y} Username "$1" Password "$password" 'MFA code' "$(next_code "$1")" "${@:4}"
 }

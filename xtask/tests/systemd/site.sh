@@ -36,7 +36,7 @@ new_machine() {
 }
 
 install_package() {
-    local page=docs/getting-started/install-the-server.md
+    local page=docs/tasks/install.md
     rm -f "$home/$machine/root"/*.deb
     cp "${package:?}" "$home/$machine/root"
     if [ "$package" = "${VAULT_RELEASED_PACKAGE:-}" ]; then
@@ -48,8 +48,13 @@ install_package() {
     fi
 }
 
+# Installs it from a directory, and then from a URL.
 install_client() {
     cp "${package%/*}"/{SHA256SUMS*,install.sh,*-client-*} "$home/$machine/srv"
+    enter "cd /srv; cp ~/publisher.pem .; $(block_of docs/tasks/install.md 'openssl dgst')"
+    enter "cd /srv; $(block_of docs/tasks/install.md 'sh install.sh')"
+    expect_shown 'signature is valid'
+    inside rm .local/bin/hyperion-vault
     enter "RELEASE=file:///srv; $(block_of docs/getting-started/install-the-client.md 'sh install.sh')"
     expect_shown 'signature is valid'
     inside ln -sr .local/bin/hyperion-vault /usr/local/bin

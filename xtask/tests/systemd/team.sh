@@ -1,9 +1,11 @@
 # shellcheck shell=bash
-# Follows the three getting-started guides from a release directory to a team's cluster, and through the loss of every node.
+# Follows the manual from a release directory to a team's cluster, and through the loss of every node.
 . xtask/tests/systemd/site.sh
 
 package=$1
-guide=docs/getting-started/grow-and-recover.md
+install_guide=docs/tasks/install.md
+backup_guide=docs/tasks/back-up-and-restore.md
+growth_guide=docs/getting-started/monitor-and-grow.md
 team_guide=docs/getting-started/set-up-a-team.md
 migration_guide=docs/getting-started/migrate-from-vault.md
 directory=https://ca.example.com:14000/dir
@@ -16,8 +18,8 @@ initialize() {
     while IFS='`' read -r _ option _ example _; do
         answers+=("$option" "$example")
         [ "$example" != acme ] || answers+=(--acme-directory "$directory" --acme-accept-terms yes)
-    done < <(grep '^| `--' "$team_guide")
-    enter "$(block_of "$team_guide" 'server init')" "${answers[@]}" 'to continue' yes
+    done < <(grep '^| `--' "$install_guide")
+    enter "$(block_of "$install_guide" 'server init')" "${answers[@]}" 'to continue' yes
     mv "$home/$machine/root/hyperion-vault-kit.txt" "$home"
     if inside grep -rlE 'hvt_[A-Za-z0-9_-]{40}|AGE-SECRET-KEY-1' /etc/hyperion-vault /var/lib/hyperion-vault/ /tmp; then
         fail "a token or the recovery key was left on the disk"
@@ -25,38 +27,39 @@ initialize() {
 }
 
 log_in_admin() {
-    log_in admin "$(block_of "$team_guide" 'username admin' | grep login)"
+    log_in_first admin "$(block_of "$install_guide" 'vault login')"
 }
 
 # `setup github` is left out, because it contacts GitHub.
 set_up_project() {
-    inside sh -ec 'mkdir wiki; cd wiki; echo KEY=for-dev >.env; echo KEY=for-prod >.env.prod'
-    log_in admin "cd wiki; $(block_of "$team_guide" 'username admin')" 'to continue' yes
+    inside sh -ec 'mkdir shop; cd shop; echo KEY=for-dev >.env; echo KEY=for-prod >.env.prod'
+    log_in_first admin "cd shop; $(block_of "$team_guide" 'vault init')" '' 'to continue' yes
     enter "$(block_of "$team_guide" 'user invite')"
 }
 
 clone_project() {
-    cp "$home/laptop/root/wiki/.hyperion-vault.toml" "$home/$machine/root"
-    printf '#!/bin/sh\nprintenv KEY\n' >"$home/$machine/root/wiki"
-    inside chmod +x wiki
+    cp "$home/laptop/root/shop/.hyperion-vault.toml" "$home/$machine/root"
+    printf '#!/bin/sh\nprintenv KEY\n' >"$home/$machine/root/shop"
+    inside chmod +x shop
 }
 
 log_in_and_run() {
-    log_in ada "$(block_of "$team_guide" 'username ada' | grep -v 'env set')"
+    log_in_first ada "$(block_of "$team_guide" 'env set' | grep -v 'env set')" '[y/N]'
     expect_shown "$value"
-    enter '! hyperion-vault run -e prod -- ./wiki'
-    expect_shown wiki/prod
-    enter 'curl -sS https://vault.example.com:8200/v1/secrets/wiki/dev'
+    enter '! hyperion-vault run -e prod -- ./shop'
+    expect_shown shop/prod
+    enter 'curl -sS https://vault.example.com:8200/v1/secrets/shop/dev'
     expect_shown 'authentication required'
 }
 
+# The quick start's project becomes `wiki`, because the tour creates its own `shop`.
 move_development_server() {
     inside systemd-run --quiet --unit dev --same-dir sh -c 'exec hyperion-vault server --dev >dev.log'
     eventually inside sh -c "grep -om 1 'hvt_.*' dev.log >dev.token"
-    enter "export VAULT_ADDR=http://127.0.0.1:8200 VAULT_TOKEN_FILE=\$PWD/dev.token; $(block_of README.md 'mkdir shop')"
+    enter "export VAULT_ADDR=http://127.0.0.1:8200 VAULT_TOKEN_FILE=\$PWD/dev.token; $(block_of README.md 'mkdir shop' | sed s/shop/wiki/g)"
     enter "$(block_of docs/guides/development-servers.md 'vault migrate')"
     inside systemctl stop dev
-    enter "cd shop; $(block_of README.md 'token create')"
+    enter "cd wiki; $(block_of README.md 'token create' | sed s/shop/wiki/g)"
     expect_shown 'correct horse'
 }
 
@@ -106,9 +109,9 @@ add_node() {
     local renumber="s/add 2/add $1/; s/node2/node$1/g"
     point "node$1.vault.example.com" "10.0.0.$1"
     on "node$1" new_machine "10.0.0.$1"
-    on node1 enter "$(block_of "$guide" 'cluster add' | sed "$renumber")"
+    on node1 enter "$(block_of "$growth_guide" 'cluster add' | sed "$renumber")"
     mv "$home/node1/root/node$1.join" "$home/node$1/root"
-    on "node$1" enter "$(block_of "$guide" 'init --join' | sed "$renumber") ${2:-}" 'to continue' yes
+    on "node$1" enter "$(block_of "$growth_guide" 'init --join' | sed "$renumber") ${2:-}" 'to continue' yes
 }
 
 change_value() {
@@ -122,7 +125,7 @@ rebuild() {
     point node1.vault.example.com "$1"
     new_machine "$1"
     cp "$home/hyperion-vault-kit.txt" "$home/laptop/root/vault.jsonl" "$home/$machine/root"
-    enter "$(block_of "$guide" 'init --kit' | sed "s/vault.jsonl/$2/")" 'to continue' yes
+    enter "$(block_of "$backup_guide" 'init --kit' | sed "s/vault.jsonl/$2/")" 'to continue' yes
     on laptop log_in_admin
     on colleague log_in_and_run
 }
@@ -133,7 +136,7 @@ is_healthy() {
 
 passed() {
     is_healthy || fail "status --check"
-    [ "$(on colleague inside hyperion-vault run -- ./wiki)" = "$value" ] || fail "the program did not get $value"
+    [ "$(on colleague inside hyperion-vault run -- ./shop)" = "$value" ] || fail "the program did not get $value"
     echo "passed: $1"
 }
 

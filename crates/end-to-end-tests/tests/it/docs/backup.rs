@@ -3,9 +3,9 @@
 use super::{document, free_port, has, on_three_nodes, run_in_demo_directory};
 
 #[test]
-fn recovery_runbooks_work() {
+fn rehearsal_of_failures_works() {
     if has("curl") {
-        on_three_nodes("docs/operations/recovery.md", "");
+        on_three_nodes("docs/operations/rehearse-failures.md", "");
     }
 }
 

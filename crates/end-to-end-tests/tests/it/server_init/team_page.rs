@@ -25,15 +25,16 @@ use crate::terminal::admin::ci_jobs::{Runner, yaml};
 use crate::terminal::in_pty;
 
 const PAGE: &str = "docs/getting-started/set-up-a-team.md";
+pub(super) const INSTALL_PAGE: &str = "docs/tasks/install.md";
 const COMMANDS_MAX: usize = 15;
 /// The page has the reader move the kit, commit the project file and move the token.
 const STEPS_IN_PROSE: usize = 3;
-const PROJECT_FILE: &str = "wiki/.hyperion-vault.toml";
+const PROJECT_FILE: &str = "shop/.hyperion-vault.toml";
 const DENIED: i32 = 4;
 /// What CI and production must not do, each with the permission that it lacks.
 const REFUSED_TO_READERS: [(&str, &str); 3] = [
-    ("run --in wiki -e dev -- true", "read on wiki/dev"),
-    ("env set --in wiki -e prod API_KEY --value-file \"$HOME/value\"", "update on wiki/prod"),
+    ("run --in shop -e dev -- true", "read on shop/dev"),
+    ("env set --in shop -e prod API_KEY --value-file \"$HOME/value\"", "update on shop/prod"),
     ("backup -", "an admin role"),
 ];
 
@@ -44,18 +45,47 @@ fn commands() -> VecDeque<String> {
     blocks.flat_map(|block| block.lines().skip(1)).map(str::to_owned).collect()
 }
 
-fn path() -> String {
+pub(super) fn path() -> String {
     format!("{}:/usr/bin:/bin", Path::new(executable::path()).parent().unwrap().display())
 }
 
 /// A computer with the program, which prints its variable.
 fn computer() -> Machine {
     let machine = Machine::new();
-    let program = machine.home.path().join("wiki/wiki");
+    let program = machine.home.path().join("shop/shop");
     fs::create_dir(program.parent().unwrap()).unwrap();
     fs::write(&program, "#!/bin/sh\necho \"started with $API_KEY\"\n").unwrap();
     fs::set_permissions(program, fs::Permissions::from_mode(0o755)).unwrap();
     machine
+}
+
+/// Enters the `server init` in `line`, and gives the answers in the table of "Install a vault". Returns the screen.
+///
+/// `--dir` keeps the command away from this machine's systemd.
+pub(super) fn set_up_node(node: &Machine, line: &str, backups: &Path, tls: &str) -> String {
+    let page = document(INSTALL_PAGE);
+    let mut replies = Vec::new();
+    for row in page.lines().filter(|line| line.starts_with("| `--")) {
+        let cells = Vec::from_iter(row.split('`'));
+        let answer = match cells[1] {
+            "--name" => "localhost".to_owned(),
+            "--node-address" => format!("127.0.0.1:{}", node.node_port),
+            "--backup-to" => backups.display().to_string(),
+            // The options that name Pebble answer this question.
+            "--tls" if tls == cells[3] => continue,
+            "--tls" => tls.to_owned(),
+            _ => cells[3].to_owned(),
+        };
+        replies.push((format!("{}: ", cells[1]), answer));
+    }
+    replies.push(("to continue: ".to_owned(), "yes".to_owned()));
+    let replies = Vec::from_iter(replies.iter().map(|(prompt, answer)| (prompt.as_str(), answer.as_str())));
+    let line = format!("{line} --dir \"$DIR\" --listen 127.0.0.1:{}", node.port);
+    let mut terminal = node.command("sh");
+    terminal.env("PATH", path()).env("DIR", node.file(""));
+    let (code, screen) = in_pty(&terminal, &line, &replies);
+    assert_eq!(code, Some(0), "{screen}");
+    screen.replace('\r', "")
 }
 
 struct Team {
@@ -75,7 +105,7 @@ impl Team {
     fn shell(&self, machine: &Machine, line: &str) -> Command {
         let mut shell = machine.command("sh");
         shell.args(["-c", line]).env("PATH", path()).envs(self.trust.clone());
-        shell.current_dir(machine.home.path().join("wiki"));
+        shell.current_dir(machine.home.path().join("shop"));
         shell
     }
 
@@ -93,33 +123,9 @@ impl Team {
         screen.replace('\r', "")
     }
 
-    /// Gives the answers in the page's table. `--dir` keeps the command away from this machine's systemd.
     fn start_server(&mut self, tls: &str, more: &str) -> String {
-        let page = document(PAGE);
-        let mut replies = Vec::new();
-        for row in page.lines().filter(|line| line.starts_with("| `--")) {
-            let cells = Vec::from_iter(row.split('`'));
-            let answer = match cells[1] {
-                "--name" => "localhost".to_owned(),
-                "--node-address" => format!("127.0.0.1:{}", self.node.node_port),
-                "--backup-to" => self.backups.path().display().to_string(),
-                // The options that name Pebble answer this question.
-                "--tls" if tls == cells[3] => continue,
-                "--tls" => tls.to_owned(),
-                _ => cells[3].to_owned(),
-            };
-            replies.push((format!("{}: ", cells[1]), answer));
-        }
-        replies.push(("to continue: ".to_owned(), "yes".to_owned()));
-        let replies =
-            Vec::from_iter(replies.iter().map(|(prompt, answer)| (prompt.as_str(), answer.as_str())));
-        let line =
-            format!("{} --dir \"$DIR\" --listen 127.0.0.1:{} {more}", self.next_command(), self.node.port);
-        let mut terminal = self.shell(&self.node, "");
-        terminal.current_dir(&self.node.home).env("DIR", self.node.file(""));
-        let (code, screen) = in_pty(&terminal, &line, &replies);
-        assert_eq!(code, Some(0), "{screen}");
-        screen.replace('\r', "")
+        let line = format!("{} {more}", self.next_command());
+        set_up_node(&self.node, &line, self.backups.path(), tls)
     }
 
     /// Uses the invitation in `printed`, and enters the page's login.
@@ -127,18 +133,18 @@ impl Team {
         let (_, factor) = server.enroll(name, printed).await;
         let code = authenticator::code(&factor, 1);
         let replies = [("[y/N] ", "y"), ("Username: ", name), ("Password: ", PASSWORD), ("MFA code", &code)];
-        // Only the admin's command has options.
-        self.enter(machine, "", &replies[if name == "admin" { 2 } else { 0 }..]);
+        // The admin's command names the address, so it needs no confirmation.
+        self.enter(machine, "", &replies[usize::from(name == "admin")..]);
     }
 
     async fn follow_page(mut self, server: &Server, printed: &str) {
         let admin = computer();
-        fs::write(admin.home.path().join("wiki/.env"), "API_KEY=for-dev\n").unwrap();
-        fs::write(admin.home.path().join("wiki/.env.prod"), "API_KEY=for-prod\n").unwrap();
+        fs::write(admin.home.path().join("shop/.env"), "API_KEY=for-dev\n").unwrap();
+        fs::write(admin.home.path().join("shop/.env.prod"), "API_KEY=for-prod\n").unwrap();
         self.log_in(server, &admin, "admin", printed).await;
         self.enter(&admin, "", &[("to continue: ", "yes")]);
         assert!(!fs::read_to_string(admin.home.path().join(PROJECT_FILE)).unwrap().contains("for-"));
-        assert_eq!(server.status_of("/v1/secrets/wiki/prod").await, Some(401));
+        assert_eq!(server.status_of("/v1/secrets/shop/prod").await, Some(401));
 
         self.invite_colleague(server, &admin).await;
         self.connect_ci(&admin);
@@ -159,12 +165,12 @@ impl Team {
         assert!(self.enter(&ada, "", &[]).contains("started with from-ada"));
         outcome(&mut self.shell(admin, "hyperion-vault env get API_KEY"), 0, "from-ada");
         for line in
-            ["run -e prod -- ./wiki", "env diff dev prod", "env set -e prod API_KEY --value-file wiki"]
+            ["run -e prod -- ./shop", "env diff dev prod", "env set -e prod API_KEY --value-file shop"]
         {
-            outcome(&mut self.shell(&ada, &format!("hyperion-vault {line}")), DENIED, "wiki/prod");
+            outcome(&mut self.shell(&ada, &format!("hyperion-vault {line}")), DENIED, "shop/prod");
         }
         let copy = "hyperion-vault env create demo --from prod --yes";
-        outcome(&mut self.shell(&ada, copy), DENIED, "only an admin or an owner of wiki");
+        outcome(&mut self.shell(&ada, copy), DENIED, "only an admin or an owner of shop");
     }
 
     fn connect_ci(&mut self, admin: &Machine) {
@@ -175,7 +181,7 @@ impl Team {
         let branch = Arc::new(Mutex::new("refs/heads/main"));
         let current = Arc::clone(&branch);
         let runner = Runner::issuing(move |audience| {
-            github.sign(json!({"iss": issuer, "aud": audience, "sub": "job", "repository": "org/wiki",
+            github.sign(json!({"iss": issuer, "aud": audience, "sub": "job", "repository": "org/shop",
                 "ref": *current.lock(), "event_name": "push"}))
         });
         let job = |script: &str| {
@@ -197,7 +203,7 @@ impl Team {
     fn run_production(&mut self, admin: &Machine) {
         self.enter(admin, "", &[]);
         let production = computer();
-        let token = "wiki.token";
+        let token = "shop.token";
         fs::rename(admin.home.path().join(token), production.home.path().join(token)).unwrap();
         fs::write(production.home.path().join("value"), "new").unwrap();
         let line = self.next_command();
@@ -212,7 +218,7 @@ impl Team {
         self.enter(admin, "", &[]);
         assert_eq!(self.enter(admin, "", &[]), "");
         let manual = admin.home.path().join("vault.jsonl");
-        assert!(fs::read_to_string(&manual).unwrap().contains("wiki/prod"));
+        assert!(fs::read_to_string(&manual).unwrap().contains("shop/prod"));
         let files = fs::read_dir(&self.backups).unwrap().map(|entry| entry.unwrap().path());
         let scheduled = files.filter(|file| file.extension().is_some_and(|it| it == "jsonl")).min().unwrap();
         for backup in [manual, scheduled] {
