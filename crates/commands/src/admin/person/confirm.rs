@@ -51,13 +51,12 @@ struct Selection {
     /// Everything on their list, except for values that are still in use
     #[arg(long, group = "selector", conflicts_with_all = ["items", "key", "harmless"])]
     all: bool,
-    /// Include values that are still in use, because knowing them does no harm. With --key, a variable of an environment
-    /// is marked as plain, as by `env mark`
+    /// Include values that are still in use, because knowing them does no harm
     #[arg(long)]
     harmless: bool,
-    /// Confirm or reopen the keys for this person only, and change no mark
+    /// With --harmless, mark the variables as plain for everyone, as `env mark` does. With --undo, take that mark back
     #[arg(long, requires = "key")]
-    no_mark: bool,
+    mark: bool,
 }
 
 impl Confirm {
@@ -74,18 +73,13 @@ impl Confirm {
         let changes_mark =
             |one: &&KeyVerdict| if self.undo { one.plain } else { self.selection.harmless && one.markable };
         // An older server has no marks, and refuses the field.
-        if !self.selection.no_mark
-            && !request.keys.is_empty()
-            && report.exposure.verdicts.iter().any(|one| changes_mark(&one))
-        {
+        if self.selection.mark && report.exposure.verdicts.iter().any(|one| changes_mark(&one)) {
             request.plain = true;
             report = client.confirm_verdicts(&request).await.map_err(with_upgrade_hint)?;
             let mark = if self.undo { "secret" } else { "plain" };
             for KeyVerdict { id, key, .. } in report.selected.iter().filter(changes_mark) {
                 let key = key.as_deref().unwrap_or_default();
-                report_error(&printable(&format!(
-                    "this marks {key} in {id} as {mark}, for everyone; --no-mark leaves its mark alone"
-                )));
+                report_error(&printable(&format!("this marks {key} in {id} as {mark}, for everyone")));
             }
         }
         if !self.dry_run && report.plan.is_some() {

@@ -266,11 +266,11 @@ fn a_plain_value_is_settled_for_everyone() {
     ada.ok("secret get shop/prod");
     store(&admin, "shop/prod", "KEY=k PORT=80 REUSED=public ZONE=eu");
     admin.ok("env mark --in shop -e prod PORT REUSED --plain");
-    admin.expect("user confirm ada --key ZONE --harmless --yes", 0, "as plain, for everyone");
+    admin.expect("user confirm ada --key ZONE --harmless --mark --yes", 0, "as plain, for everyone");
     assert_eq!(open(&admin), ["shop/prod KEY unchanged", "shop/prod REUSED changed"]);
-    admin.expect("user confirm ada --key ZONE --undo", 0, "as secret, for everyone");
+    admin.expect("user confirm ada --key ZONE --undo --mark", 0, "as secret, for everyone");
     assert_eq!(open(&admin).last().unwrap(), "shop/prod ZONE unchanged");
-    admin.ok("user confirm ada --key ZONE --harmless --no-mark --yes");
+    admin.ok("user confirm ada --key ZONE --harmless --yes");
     assert_eq!(open(&admin).len(), 2);
     let listed = admin.json("env list --in shop -e prod");
     assert_eq!(listed.as_array().unwrap().iter().filter(|row| row["value"].is_string()).count(), 2);
