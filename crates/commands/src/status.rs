@@ -2,6 +2,7 @@
 
 pub(crate) mod list;
 mod silence;
+mod upgrade;
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;
@@ -12,7 +13,7 @@ use hyperion_vault_api::cluster::{ClusterInfo, NodeRole};
 use hyperion_vault_api::problems::ProblemsInfo;
 use serde::{Serialize, Serializer};
 
-use crate::failure::{exit_code, with_upgrade_hint};
+use crate::failure::{exit_code, with_admin_hint, with_upgrade_hint};
 use crate::output::{self, Format, or_dash, printable, report_error, table};
 use crate::remote::{Remote, block_on};
 
@@ -24,6 +25,7 @@ use crate::remote::{Remote, block_on};
 #[command(after_help = "Examples:
   VAULT_ADDR=https://vault-1:8200,https://vault-2:8200 hyperion-vault status
   hyperion-vault status --check
+  hyperion-vault status --upgrade
   hyperion-vault status --accept tokenless_reads
   hyperion-vault status --silence backup_failing --for 2h")]
 pub struct StatusArgs {
@@ -33,6 +35,10 @@ pub struct StatusArgs {
     /// Show only the problems of this project, as one of its owners can
     #[arg(long = "in", value_name = "PROJECT", conflicts_with_all = ["decision", "duration", "subject", "reason"])]
     project: Option<String>,
+    /// Name the clients and environments that an upgrade from the previous release to this CLI's would break. Changes
+    /// nothing, needs an admin token, and fails if something must be fixed first
+    #[arg(long, conflicts_with_all = ["check", "project", "decision", "duration", "subject", "reason"])]
+    upgrade: bool,
     #[command(flatten)]
     silence: silence::SilenceArgs,
     #[command(flatten)]
@@ -83,6 +89,9 @@ impl Serialize for NotChecked {
 pub fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
     if let Some(decision) = args.silence.decision() {
         return decision.send(&args.remote.client()?, &args.format).map(|()| ExitCode::SUCCESS);
+    }
+    if args.upgrade {
+        return block_on(upgrade::run(&args.remote.client()?, &args.format)).map_err(with_admin_hint);
     }
     if let Some(project) = &args.project {
         return block_on(show_project(&args.remote.client()?, project, args));

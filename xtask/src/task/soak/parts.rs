@@ -135,8 +135,8 @@ pub(super) const SOAKS: &[Soak] = &[
     },
     Soak {
         name: UPGRADE,
-        description: "a cluster of the latest release, built from git, is upgraded and downgraded under write load, and each CLI works with the other server",
-        needs: NEEDS,
+        description: "a cluster of the latest release, built from git, is upgraded and downgraded under write load and as the manual says, and each CLI works with the other server",
+        needs: &[needs::PROGRAMS],
         step: TESTS,
         args: &["--package", END_TO_END_TESTS, "--run-ignored", "only", "cluster::rolling_upgrade"],
     },

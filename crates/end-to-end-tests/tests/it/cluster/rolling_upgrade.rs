@@ -2,6 +2,7 @@
 
 mod environments;
 mod other_cli;
+mod task_page;
 
 use std::time::Duration;
 
