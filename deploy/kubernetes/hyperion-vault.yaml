@@ -115,7 +115,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: hyperion-vault}
       containers:
         - name: vault
-          image: hyperion-vault:0.9.0
+          image: hyperion-vault:0.10.0
           ports:
             - {name: api, containerPort: 8200}
             - {name: raft, containerPort: 8300}

@@ -49,7 +49,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: push
-          image: hyperion-vault:0.9.0
+          image: hyperion-vault:0.10.0
           args:
             - env
             - push

@@ -90,7 +90,7 @@ pub fn browser_note(url: &str, ca: CaFingerprint) -> String {
 /// Returns the paragraphs that go with the link of an invitation.
 #[must_use]
 pub fn invitation_notes(url: &str, ca: Option<CaFingerprint>) -> Vec<String> {
-    let login = format!("Once you have a password, log in with: {} --method browser", login_command(url, ca));
+    let login = format!("Once you have a password, log in with: {}", login_command(url, ca));
     ca.map(|ca| browser_note(url, ca)).into_iter().chain([login]).collect()
 }
 

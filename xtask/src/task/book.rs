@@ -28,10 +28,6 @@ no-section-label = true
 fold.enable = true
 playground.runnable = false
 print.enable = false
-# Messages of 0.6.0 name these pages.
-[output.html.redirect]
-"/guides/replace-a-root.html" = "replace-a-ca.html#create-a-new-root"
-"/guides/replace-an-intermediate.html" = "replace-a-ca.html#replace-an-intermediate-step-by-step"
 "#;
 /// Other files get the suffix `.txt`, so that a browser shows them.
 const SHOWN_AS_IS: [&str; 4] = [".md", ".png", ".svg", ".json"];

@@ -3,11 +3,12 @@
 mod azure;
 mod backup;
 mod dev_vault;
-mod examples;
+pub(crate) mod examples;
 mod google_cloud;
 mod key_management;
 mod key_providers;
 mod rotation;
+mod tasks;
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -144,24 +145,12 @@ fn a_scan_finds_a_value_as_the_guide_shows() {
     run_on_dev_server(&[("docs/guides/scan.md", "## Example")]);
 }
 
-/// The commands of the unit and of the Dockerfile run as printed, with this machine's paths.
 #[test]
-fn a_team_arrives_deploys_and_leaves_as_the_guide_shows() {
-    let page = document("docs/guides/arrive-deploy-and-leave.md");
-    let after = |start: &str| page.lines().find_map(|line| line.strip_prefix(start)).unwrap();
-    let unit = after("ExecStart=").replace("/opt/billing/server", "printenv API_KEY");
-    let entrypoint: Vec<String> = serde_json::from_str(after("ENTRYPOINT ")).unwrap();
-    let started = format!(
-        "```sh\nunset VAULT_TOKEN\nexport VAULT_TOKEN_FILE=token\n{unit}\n{} printenv PORT\n```\n```text\nsk-4711\n8080\n```\n",
-        entrypoint.join(" ")
-    );
+fn a_team_imports_and_exports_as_the_guide_shows() {
     let vault = Vault::start(&[("VAULT_READ_AUTH", "token")]);
     let address = format!("http://{}", vault.address());
-    run_in_demo_directory(
-        &format!("{page}\n{started}"),
-        "",
-        &[("VAULT_ADDR", &address), ("VAULT_TOKEN", ADMIN)],
-    );
+    let page = document("docs/guides/import-and-export.md");
+    run_in_demo_directory(&page, "", &[("VAULT_ADDR", &address), ("VAULT_TOKEN", ADMIN)]);
 }
 
 #[test]
@@ -488,7 +477,7 @@ fn all_metrics_are_documented() {
 
 #[test]
 fn all_audit_actions_and_outcomes_are_documented() {
-    let text = document("docs/operations/audit-log.md");
+    let text = document("docs/reference/audit-records.md");
     let actions = Action::ALL.iter().map(|action| action.as_str());
     for word in actions.chain(Outcome::ALL.iter().map(|outcome| outcome.as_str())) {
         assert!(text.contains(&format!("`{word}`")), "{word}");

@@ -9,6 +9,7 @@ mod kit;
 mod machine;
 mod refusals;
 mod repairs;
+mod task_pages;
 mod team_page;
 
 use std::fs::{self, File};
@@ -23,13 +24,11 @@ use self::machine::{Machine, line_with, outcome};
 use crate::terminal::{shell_in_pty, shell_line};
 use crate::vault::Vault;
 
-/// Uses the printed login command on another computer, with a token in place of the browser.
+/// Uses the printed login command on another computer, with a token in place of a terminal.
 fn log_in(printed: &str, token: &str) -> Machine {
     let laptop = Machine::new();
     laptop.write("token", token);
-    let login = line_with(printed, "hyperion-vault login")
-        .replace("hyperion-vault", "")
-        .replace("--method browser", "");
+    let login = line_with(printed, "hyperion-vault login").replace("hyperion-vault", "");
     outcome(laptop.cli(&login).stdin(File::open(laptop.file("token")).unwrap()), 0, "");
     laptop
 }

@@ -52,10 +52,7 @@ pub(super) fn instructions(
     let address = draft.address();
     let fingerprint =
         private_ca::fingerprint(layout, draft)?.filter(|_| https::source(draft) == Some(Tls::PrivateCa));
-    let login = format!(
-        "To log in from your own computer:\n  {} --method browser",
-        login_command(&address, fingerprint)
-    );
+    let login = format!("To log in from your own computer:\n  {}", login_command(&address, fingerprint));
     let Some(IssuedInvitation { name, code, expires_at, .. }) = invitation else {
         return Ok(Zeroizing::new(login));
     };

@@ -93,7 +93,7 @@ pub fn for_answers(answers: &Answers, source: WorkloadSource<'_>, clients: &Clie
             format!("{}\n", login.literal("--method ldap").option("--mount", path).literal("--username NAME")),
         ),
         Provider::SingleSignOn => (
-            format!("Allow these redirect URIs at the provider. People then sign in to the web UI, or with {login} --method oidc."),
+            format!("Allow these redirect URIs at the provider. People then sign in to the web UI, or with {login}."),
             redirect_uris(answers).join("\n") + "\n",
         ),
     }
