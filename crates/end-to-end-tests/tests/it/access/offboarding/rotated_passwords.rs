@@ -58,7 +58,7 @@ async fn a_rotation_must_reach_the_account_that_they_know() {
     let seen = get_as(&vault, &bob, "secrets/db/app").await;
     vault.expect(Method::PUT, SECRET, json!({"target": null}), 200).await;
     rotate(&vault).await;
-    assert!(server.can_log_in("app", seen["password"].as_str().unwrap()));
+    assert!(server.can_log_in(seen["username"].as_str().unwrap(), seen["password"].as_str().unwrap()));
     let report = post(&vault, "admin/people/confirm", json!({"name": "bob"})).await;
     // That version is no longer kept, and its rotation did not reach the database.
     assert_eq!(texts(&report["selected"], "/verdict"), ["unknown"]);
