@@ -6,10 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use anyhow::{Context, ensure};
+use hyperion_vault_api::access::SubjectInfo;
 use hyperion_vault_api::client::Client;
+use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_api::history::Material;
 use hyperion_vault_api::layers::{LayerInfo, ProjectDetails};
-use hyperion_vault_api::projects::EnvironmentInfo;
+use hyperion_vault_api::projects::{EnvironmentInfo, ProjectInfo};
+use hyperion_vault_api::tokens::TokenDetails;
 use hyperion_vault_core::state::{FEATURE_FLOOR, FEATURE_LEVEL};
 use hyperion_vault_formats::{read_map, variable_for_key};
 use serde::{Deserialize, Serialize};
@@ -22,12 +25,12 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 const WRITES_MAX: usize = 1_000;
 /// A node raises a problem before it deletes younger audit records.
 const AUDIT_DAYS_MIN: u64 = 90;
-const NOT_COVERED: &str = "This cannot see old CLIs, readers of past versions, writers that the audit log no longer has, or \
-    what scripts will do. See docs/reference/upgrade-steps.md.";
+const NOT_COVERED: &str = "This cannot see old CLIs, readers of past versions, writers that the audit log no longer has, the \
+    keys of other maps than an environment's, or what scripts will do. See docs/reference/upgrade-steps.md.";
 
 #[derive(Serialize)]
 struct Finding {
-    /// Whether it is certain to fail. Otherwise the vault cannot tell, and someone has to look.
+    /// Whether a plain read will fail. Otherwise the vault cannot tell, and someone has to look.
     must_fix: bool,
     /// The full path of an environment or project, or a node.
     object: String,
@@ -80,25 +83,19 @@ impl Report {
     async fn check_projects(&mut self, client: &Client) -> anyhow::Result<()> {
         let mut projects = Vec::new();
         for project in client.list_projects().await? {
-            projects.push(client.clone().in_mount(&project.mount).read_project(&project.name).await?);
+            let client = client.clone().in_mount(&project.mount);
+            let project = client.read_project(&project.name).await?;
+            self.check_settings(&client, &project).await?;
+            projects.push(project);
         }
+        let logins = client.list_token_details("service").await?;
         let mut environments = BTreeMap::new();
         for project in &projects {
             let mount = project.project.mount.as_str();
             for info in &project.project.environments {
-                let client = client.clone().in_mount(mount).reading_stored(true);
+                // Both releases send the stored map to a client that asks for the layers.
+                let client = client.clone().in_mount(mount).on_environment(drop);
                 environments.insert((mount, info.path.as_str()), Environment { client, project, info });
-            }
-            if project.mask {
-                let object = format!("/{mount}/{}", project.project.name);
-                let problem = "`run` will exit with 1 if it masks output that goes to a pipe, as under Docker. Add --mask or \
-                    --no-mask to such commands.";
-                self.findings.push(Finding {
-                    must_fix: false,
-                    object,
-                    client: None,
-                    problem: problem.to_owned(),
-                });
             }
         }
         for (&(mount, path), environment) in &environments {
@@ -106,7 +103,34 @@ impl Report {
             for layer in layers.filter_map(|layer| environments.get(&(mount, layer.path.as_str()))) {
                 self.check_layer(environment, layer);
             }
-            self.check_map(environment).await.with_context(|| format!("failed to check /{mount}/{path}"))?;
+            let checked = self.check_map(environment, &logins).await;
+            checked.with_context(|| format!("failed to check /{mount}/{path}"))?;
+        }
+        Ok(())
+    }
+
+    async fn check_settings(&mut self, client: &Client, details: &ProjectDetails) -> anyhow::Result<()> {
+        let ProjectInfo { mount, name, .. } = &details.project;
+        let mut add = |problem: &str| {
+            let object = format!("/{mount}/{name}");
+            self.findings.push(Finding {
+                must_fix: false,
+                object,
+                client: None,
+                problem: problem.to_owned(),
+            });
+        };
+        if details.mask {
+            add(
+                "`run` will exit with 1 if it masks output that goes to a pipe, as under Docker. Add --mask or --no-mask to \
+                 such commands.",
+            );
+        }
+        if !client.list_previews(name).await?.is_empty() {
+            add(
+                "A preview inherits its environment, so its readers will need access to that, and a job that writes its whole \
+                 map must ask for the stored form.",
+            );
         }
         Ok(())
     }
@@ -116,35 +140,48 @@ impl Report {
         for LayerInfo { path, .. } in layer.layers() {
             if *path != environment.info.path && !environment.layers().iter().any(|own| own.path == *path) {
                 let problem = format!(
-                    "It will not start, because it lacks {path}, a layer of its layer {name}. Add that below {name} with \
-                     `project layer`."
+                    "It will not start, because it lacks {path}, a layer of its layer {name}. Share that with this project and \
+                     add it below {name}, or remove it from {name}."
                 );
                 self.findings.push(environment.finding(true, None, problem));
             }
         }
         if layer.project.expand && !environment.project.expand {
             let problem = format!(
-                "Its layer {name} has references, which only the new CLI can read. Upgrade its clients first."
+                "References in its layer {name} will be expanded. Check that this environment defines what they refer \
+                 to, and upgrade the CLI of its readers, or their reads will fail."
             );
             self.findings.push(environment.finding(false, None, problem));
         }
     }
 
     /// Clients read and write a folder one secret at a time, which this release does not change.
-    async fn check_map(&mut self, environment: &Environment<'_>) -> anyhow::Result<()> {
-        if environment.info.is_folder {
+    async fn check_map(
+        &mut self,
+        environment: &Environment<'_>,
+        logins: &[TokenDetails],
+    ) -> anyhow::Result<()> {
+        let Environment { client, project, info } = environment;
+        if info.is_folder {
             return Ok(());
         }
         self.check_keys(environment).await?;
-        if !environment.layers().is_empty() {
-            self.check_readers(environment).await?;
+        if environment.layers().is_empty() && !project.expand {
+            return Ok(());
         }
-        if !environment.layers().is_empty() || environment.project.expand {
-            for writer in writers(&environment.client, &environment.info.path).await? {
-                let problem = "It has written the whole map, which will be refused if there are layers or references. Send \
-                    `X-Vault-Layers: stored`, or pass --stored.";
-                self.findings.push(environment.finding(false, Some(writer), problem.to_owned()));
+        match client.read_resolved(&info.path).await {
+            Ok(_) => {}
+            Err(error) if error.has_code(ErrorCode::Unresolved) => {
+                let problem = format!("Plain reads will fail, because it cannot be resolved: {error}");
+                self.findings.push(environment.finding(true, None, problem));
             }
+            Err(error) => return Err(error.into()),
+        }
+        self.check_readers(environment, logins).await?;
+        for writer in writers(client, &info.path).await? {
+            let problem = "It has written the whole map, which will be refused if there are layers or references. Send \
+                `X-Vault-Layers: stored`, or pass --stored.";
+            self.findings.push(environment.finding(false, Some(writer), problem.to_owned()));
         }
         Ok(())
     }
@@ -170,27 +207,47 @@ impl Report {
         Ok(())
     }
 
-    async fn check_readers(&mut self, environment: &Environment<'_>) -> anyhow::Result<()> {
+    async fn check_readers(
+        &mut self,
+        environment: &Environment<'_>,
+        logins: &[TokenDetails],
+    ) -> anyhow::Result<()> {
         let client = &environment.client;
-        let own = readers(client, &environment.info.path).await?;
-        for layer in environment.layers().iter().filter(|layer| !layer.is_lost) {
-            let secrets = match layer.is_folder {
-                true => {
-                    let listed = client.list_secrets(&format!("{}/", layer.path), "").await?;
-                    Vec::from_iter(listed.into_iter().map(|secret| secret.name))
-                }
-                false => vec![layer.path.clone()],
-            };
+        let layers = Vec::from_iter(environment.layers().iter().filter(|layer| !layer.is_lost));
+        if layers.is_empty() {
+            return Ok(());
+        }
+        let subjects = allowed(client, None, &environment.info.path).await?;
+        // A running login lacks the policies that its login role has got since. Equal ones need only one question.
+        let policies = BTreeSet::from_iter(subjects.iter().flat_map(|subject| &subject.policies));
+        let logins =
+            logins.iter().filter(|login| login.policies.iter().any(|policy| policies.contains(policy)));
+        let logins = BTreeMap::from_iter(
+            logins.map(|login| ((&login.identity, &login.policies, &login.roles), login)),
+        );
+        let logins = Vec::from_iter(logins.into_values());
+        let own = readers(client, &logins, &environment.info.path).await?;
+        for layer in layers {
+            let mut secrets = vec![layer.path.clone()];
+            if layer.is_folder {
+                let listed = client.list_secrets(&format!("{}/", layer.path), "").await?;
+                secrets = Vec::from_iter(listed.into_iter().map(|secret| secret.name));
+            }
             let mut denied = BTreeSet::new();
             for secret in secrets {
-                denied.extend(&own - &readers(client, &secret).await?);
+                denied.extend(&own - &readers(client, &logins, &secret).await?);
             }
-            for reader in denied {
+            for (kind, name) in denied {
                 let problem = format!(
-                    "It cannot read the layer {}, so it will get 403. Add the layer to its policy.",
+                    "It cannot read the layer {}, so it will get 403. Add the layer to a policy that it already has.",
                     layer.path
                 );
-                self.findings.push(environment.finding(true, Some(reader), problem));
+                // The members of a group are listed themselves, and may have the layer in another way.
+                self.findings.push(environment.finding(
+                    kind != "group",
+                    Some(format!("{kind} {name}")),
+                    problem,
+                ));
             }
         }
         Ok(())
@@ -236,8 +293,10 @@ impl Report {
             let lines = String::from_iter(lines);
             if !lines.is_empty() {
                 paragraphs.push(format!("{title} {VERSION}:{lines}"));
-            } else if must_fix {
-                paragraphs.push(format!("Found nothing that must be fixed before the upgrade to {VERSION}."));
+            } else if must_fix && self.findings.is_empty() {
+                paragraphs.push(format!(
+                    "Found no client or environment that the upgrade to {VERSION} would break."
+                ));
             }
         }
         paragraphs.push(NOT_COVERED.to_owned());
@@ -245,14 +304,36 @@ impl Report {
     }
 }
 
-/// Returns the kind and name of everyone who can read the secret.
-async fn readers(client: &Client, name: &str) -> anyhow::Result<BTreeSet<String>> {
-    let report = client.check_access(None, "read", name).await?;
+/// Returns everyone who can read the secret, or only `who` if they can.
+async fn allowed(client: &Client, who: Option<&str>, name: &str) -> anyhow::Result<Vec<SubjectInfo>> {
+    let report = match client.check_access(who, "read", name).await {
+        // The login has ended meanwhile.
+        Err(error) if who.is_some() && error.status() == Some(NOT_FOUND) => return Ok(Vec::new()),
+        report => report?,
+    };
     ensure!(!report.partial, "the vault has too many tokens or people to list who can read {name}");
-    let subjects = report.findings.into_iter().filter(|found| found.allowed).map(|found| found.subject);
-    let clients =
-        subjects.filter(|subject| !subject.disabled && !["role", "policy"].contains(&subject.kind.as_str()));
-    Ok(clients.map(|subject| format!("{} {}", subject.kind, subject.name)).collect())
+    let findings = report.findings.into_iter().filter(|found| found.allowed && !found.subject.disabled);
+    Ok(findings.map(|found| found.subject).collect())
+}
+
+/// Returns the kind and name of everyone who can read the secret, and of those of `logins` that can.
+async fn readers(
+    client: &Client,
+    logins: &[&TokenDetails],
+    name: &str,
+) -> anyhow::Result<BTreeSet<(String, String)>> {
+    let subjects = allowed(client, None, name).await?.into_iter();
+    let clients = subjects.filter(|subject| subject.kind != "role" && subject.kind != "policy");
+    let mut readers = BTreeSet::from_iter(clients.map(|subject| (subject.kind, subject.name)));
+    for TokenDetails { name: accessor, identity, .. } in logins {
+        if !allowed(client, Some(accessor), name).await?.is_empty() {
+            readers.insert((
+                "login".to_owned(),
+                format!("{accessor} of {}", identity.as_deref().unwrap_or("a token")),
+            ));
+        }
+    }
+    Ok(readers)
 }
 
 /// Returns the account or token, and the address, of everyone who has replaced the map.

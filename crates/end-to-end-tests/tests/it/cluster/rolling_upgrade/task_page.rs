@@ -53,12 +53,18 @@ const HEADERS: &str = "headers {\n name = \"X-Vault-Layers\"\n value = \"stored\
 
 const SET_UP: &str = r#"
 ```sh
+$RELEASED status --accept no_recovery_key
 $RELEASED project create shop -e base,prod
 echo db | $RELEASED env set HOST --in shop -e base
-$RELEASED project layer shop -e prod --add base
+$RELEASED project layer shop -e prod --add base --yes
 $RELEASED project create worker -e prod
-$RELEASED project share shop -e prod --with worker
-$RELEASED project layer worker -e prod --add shop/prod
+$RELEASED project share shop -e prod --with worker --yes
+$RELEASED project layer worker -e prod --add shop/prod --yes
+$RELEASED project create mail -e prod
+echo of-the-mailer | $RELEASED secret put mail/smtp --username mailer
+$RELEASED project layer mail -e prod --add mail/smtp --as SMTP --yes
+$RELEASED project edit mail --expand true
+echo '{"data": {"LINK": "${NOWHERE}"}}' | vault write secret/data/mail/prod -
 $RELEASED token create unaffected --in shop --read prod --out unaffected.token
 vault auth enable approle
 allow prod
@@ -77,17 +83,22 @@ jq -r '.findings[] | select(.must_fix) | .object + " " + (.client // "-")' found
 ```text
 {"PORT":"1"}
 exit 1
+/secret/mail/prod -
+/secret/shop/prod login … of …
 /secret/shop/prod login-role approle/web
-⋮
 /secret/worker/prod -
 ```
 "#;
 
 const FIX: &str = r#"
 ```sh
+$RELEASED env unset LINK --in mail -e prod
+echo 'path "secret/data/shop/base" { capabilities = ["read"] }' | vault policy write base -
+vault write auth/approle/role/web token_policies=web,base
+hyperion-vault status --upgrade | grep 'login .* of '
 allow prod base
-$RELEASED project share shop -e base --with worker
-$RELEASED project layer worker -e prod --remove shop/prod --add shop/base,shop/prod
+$RELEASED project share shop -e base --with worker --yes
+$RELEASED project layer worker -e prod --remove shop/prod --add shop/base,shop/prod --yes
 hyperion-vault status --upgrade
 ```
 "#;
