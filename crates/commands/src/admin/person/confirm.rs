@@ -81,6 +81,8 @@ impl Confirm {
                 let key = key.as_deref().unwrap_or_default();
                 report_error(&printable(&format!("this marks {key} in {id} as {mark}, for everyone")));
             }
+        } else if self.selection.mark {
+            report_error("--mark changes nothing here; `hyperion-vault env mark` marks any variable");
         }
         if !self.dry_run && report.plan.is_some() {
             if !self.undo && !self.confirmation.yes {
