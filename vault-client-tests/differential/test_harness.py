@@ -244,8 +244,7 @@ def test_a_creation_ttl_may_be_only_one_second_short(secs: int, is_different: bo
 
 
 def test_every_rule_belongs_to_a_documented_difference() -> None:
-    references = ("vault-api", "logins", "databases")
-    guides = ("ssh", "totp", "transit", "aws-credentials")
-    pages = ("concepts/leases", *(f"guides/{name}" for name in guides), *(f"reference/{name}" for name in references))
+    references = ("vault-api", "logins", "databases", "ssh", "transit", "aws", "leases")
+    pages = ("guides/totp", *(f"reference/{name}" for name in references))
     document = "".join((Path(__file__).parents[2] / f"docs/{page}.md").read_text() for page in pages)
     assert [rule.name for rule in RULES if f"\n| {rule.entry} |" not in document] == []

@@ -222,7 +222,7 @@ fn a_copy_is_in_use_during_its_grace_period_although_its_current_version_is_dele
     hire(&admin, "ada").ok("secret get shop/seen");
     store(&admin, "shop/seen", "KEY=new");
     store(&admin, "shop/copy", "KEY=newer");
-    admin.ok("delete secret/data/shop/copy");
+    admin.ok("delete secret/data/shop/copy --yes");
     admin.ok("user confirm ada --all --yes");
     assert_eq!(open(&admin), ["shop/copy KEY unchanged"]);
 }
