@@ -190,6 +190,7 @@ on node3 destroy
 old_backups=("$home"/storage/vault/*.jsonl)
 machine=rebuilt
 rebuild 10.0.0.4 vault.jsonl
+inside setpriv --reuid hyperion-vault test -w /mnt/backups/vault/audit/node-1 || fail "the audit archive has another owner"
 passed "the recovery from the kit"
 
 eventually inside sh -c 'ls /mnt/backups/vault/*-restore-*.jsonl'

@@ -5,6 +5,7 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt, chown, fchown, lchown};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Context, ensure};
 use hyperion_vault_platform::private;
@@ -19,6 +20,8 @@ use super::systemd::Account;
 const TRY_WRITING: &str = r#"d=$1; until [ -e "$d" ]; do d=$(dirname "$d"); done; f=$(mktemp "$d/.hyperion-vault-XXXXXX") && rm "$f""#;
 /// systemd must be able to pass through the parents.
 const CREATE: &str = r#"umask 022; mkdir -p -m 700 "$1""#;
+/// The folder beside the backups in which the nodes archive their audit logs.
+const AUDIT_ARCHIVE: &str = "audit";
 
 pub(super) fn check(layout: &Layout, record: &Record, paths: &[PathBuf]) -> anyhow::Result<()> {
     for path in paths {
@@ -82,11 +85,19 @@ fn assignable(directory: &Path, account: Account) -> anyhow::Result<()> {
     })?;
     let mut entries = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
     ensure!(
-        entries.all(|path| files::is_backup(&path) || path.ends_with("lost+found")),
+        entries
+            .all(|path| files::is_backup(&path) || is_audit_archive(&path) || path.ends_with("lost+found")),
         "{} holds other files; choose a new directory inside it, or give it to the user hyperion-vault",
         directory.display()
     );
     Ok(())
+}
+
+fn is_audit_archive(path: &Path) -> bool {
+    let is_of_node = |entry: fs::DirEntry| entry.file_name().as_encoded_bytes().starts_with(b"node-");
+    path.ends_with(AUDIT_ARCHIVE)
+        && !path.is_symlink()
+        && fs::read_dir(path).is_ok_and(|entries| entries.flatten().all(is_of_node))
 }
 
 fn try_giving(directory: &Path, account: Account) -> anyhow::Result<()> {
@@ -94,7 +105,7 @@ fn try_giving(directory: &Path, account: Account) -> anyhow::Result<()> {
     Ok(fchown(tempfile::tempfile_in(nearest(directory))?, Some(account.user), Some(account.group))?)
 }
 
-/// Gives the directory, and any backups of a lost vault in it, to the service.
+/// Gives the directory, and any backups and audit archive of a lost vault in it, to the service.
 fn give(path: &Path, Account { user, group }: Account) -> anyhow::Result<()> {
     // Root must not follow a link that the service could have made.
     let is_planted =
@@ -105,6 +116,13 @@ fn give(path: &Path, Account { user, group }: Account) -> anyhow::Result<()> {
     if fs::metadata(path)?.uid() != user {
         for entry in fs::read_dir(path)?.flatten().filter(|entry| files::is_backup(&entry.path())) {
             lchown(entry.path(), Some(user), Some(group))?;
+        }
+        let archive = path.join(AUDIT_ARCHIVE);
+        if is_audit_archive(&archive) {
+            // Unlike a walk by path, this follows no link that the former owner creates meanwhile.
+            let owner = format!("{user}:{group}");
+            let status = Command::new("chown").args(["-R", "-P", &owner, "--"]).arg(&archive).status()?;
+            ensure!(status.success(), "cannot give {} to the service", archive.display());
         }
         chown(path, Some(user), Some(group))?;
     }
