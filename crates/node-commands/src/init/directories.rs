@@ -5,7 +5,6 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt, chown, fchown, lchown};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::{Context, ensure};
 use hyperion_vault_platform::private;
@@ -14,7 +13,7 @@ use rustix::fs::{Access, access};
 use super::files;
 use super::layout::Layout;
 use super::record::Record;
-use super::systemd::Account;
+use super::systemd::{Account, run};
 
 /// Creates and removes a file in the directory, or in the nearest one that exists.
 const TRY_WRITING: &str = r#"d=$1; until [ -e "$d" ]; do d=$(dirname "$d"); done; f=$(mktemp "$d/.hyperion-vault-XXXXXX") && rm "$f""#;
@@ -120,9 +119,7 @@ fn give(path: &Path, Account { user, group }: Account) -> anyhow::Result<()> {
         let archive = path.join(AUDIT_ARCHIVE);
         if is_audit_archive(&archive) {
             // Unlike a walk by path, this follows no link that the former owner creates meanwhile.
-            let owner = format!("{user}:{group}");
-            let status = Command::new("chown").args(["-R", "-P", &owner, "--"]).arg(&archive).status()?;
-            ensure!(status.success(), "cannot give {} to the service", archive.display());
+            run("chown", &["-R", "-P", &format!("{user}:{group}"), "--", &archive.to_string_lossy()])?;
         }
         chown(path, Some(user), Some(group))?;
     }

@@ -337,7 +337,7 @@ pub(super) async fn restart(settings: &Settings) -> anyhow::Result<()> {
     ))
 }
 
-fn run(program: &str, arguments: &[&str]) -> anyhow::Result<String> {
+pub(super) fn run(program: &str, arguments: &[&str]) -> anyhow::Result<String> {
     let output = Command::new(program).args(arguments).env("PATH", PATH).output();
     let output = output.with_context(|| format!("failed to run {program}"))?;
     let error = String::from_utf8_lossy(&output.stderr);
