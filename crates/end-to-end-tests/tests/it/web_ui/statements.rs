@@ -125,3 +125,16 @@ async fn secret_page_reflects_deleted_version_and_mount() {
     tab.api.json(r#"POST /v1/old/db {"key":"value"}"#).await;
     tab.open("/ui/mounts/old/-/secrets/db").await.shows("Past versions aren’t kept");
 }
+
+#[tokio::test]
+async fn project_offers_no_export_of_an_environment_without_a_value() {
+    let vault = Vault::start(&[]);
+    let mut tab = Tab::admin(&vault).await;
+    for name in ["dev", "deleted"] {
+        tab.api.json(&format!(r#"POST /v1/secret/data/app/{name} {{"data":{{"KEY":"value"}}}}"#)).await;
+    }
+    tab.api.json("DELETE /v1/secret/data/app/deleted").await;
+    tab.api.json(r#"POST /v1/secret/metadata/app/empty {"max_versions":3}"#).await;
+    tab.open("/ui/compare?project=app&export=open").await.shows("Download dev");
+    tab.lacks("Download deleted").lacks("Download empty");
+}

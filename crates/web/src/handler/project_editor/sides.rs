@@ -145,7 +145,7 @@ impl WebUi {
         Ok(())
     }
 
-    /// Returns the environments of the sides in which the user may read something.
+    /// Returns the environments of the sides that have something which the user may read.
     pub(super) fn exports(&self, sides: &Sides, project: &str) -> Result<Vec<Export>, AppError> {
         let mut exports = Vec::new();
         for (_, side) in sides.open() {
@@ -153,6 +153,10 @@ impl WebUi {
                 |name: &String| side.secret(name).is_ok_and(|it| side.user.may(Operation::Read, &it));
             if let Some(name) = side.secret("").ok().filter(|_| sides.names.iter().any(may_read)) {
                 let name = self.environment_at(&name)?.map_or(name, |environment| environment.name);
+                let map = if may_read(&String::new()) { self.describe(side, "")? } else { None };
+                if map.is_some_and(|map| !map.is_readable(side.user.now)) && !self.needs_resolving(&name)? {
+                    continue;
+                }
                 let label = relative_name(name.as_str(), project).unwrap_or(name.as_str()).to_owned();
                 exports.push(Export { label, path: path_of(&side.user, &name) });
             }
