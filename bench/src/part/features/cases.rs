@@ -29,7 +29,7 @@ const READS: &[Case] = &[
         .goals(&[AtMostTwice(ServerCpu, &PLAIN_READ)]),
     case("Resolved read", Native("GET batch/resolved/shop/prod"), &[Scaled(r#"":"0123456789"#, 45), Lacks("${")]).by("$SERVICE").concurrent(),
     case("`run`", Cli("hv run --in shop -e prod -- env"), RESOLVED).by("$SERVICE"),
-    case("`env list`", Cli("hv env list --in shop -e prod"), &[Scaled("SETTING_", 50)]),
+    case("`env list`", Cli("hv env list --in shop -e prod"), &[Scaled("\nSETTING_", 50)]),
     case("`env export`", Cli("hv env export --in shop -e prod"), RESOLVED),
     case("Export", Ui("/ui/secrets/shop/prod do=download"), RESOLVED),
     case("`env push` to Heroku", Cli("echo $RUN > pushed; HEROKU_HOST=$STAND_IN HEROKU_API_KEY=key hv env push --in shop -e prod --to heroku:app$RUN --yes"), &[Scaled("SETTING_", 50)])
@@ -37,10 +37,12 @@ const READS: &[Case] = &[
 ];
 
 const PROMPT: &[Goal] = &[AtMost(Wall, 100.0)];
-const PROPOSE: Step = Cli(
-    "export VAULT_TOKEN=$ADMIN; hv project grant bank t000-user1 --write prod && hv project approvals bank -e prod --on && \
-     VAULT_TOKEN=$OWNER hv env set KEY_1 --in bank -e prod --propose --reason test <<< approved-$RUN > proposed",
-);
+/// Makes `$OWNER` the approver of `bank/prod`, and has a colleague propose a change.
+const PROPOSE: Step = Cli(r"export VAULT_TOKEN=$ADMIN XDG_CONFIG_HOME=$PWD/$RUN
+    hv project edit bank --add-owner t000-user1 && hv project approvals bank -e prod --on &&
+    hv project grant bank t000-user1 --write prod && hv project grant bank t000-user2 --write prod &&
+    unset VAULT_TOKEN && hv login --method userpass --username t000-user2 <<< $PASSWORD &&
+    hv env set KEY_1 --in bank -e prod --propose --reason test <<< approved-$RUN > proposed");
 const CHANGED: &[Check] = &[Has(r#""id":""#)];
 
 #[rustfmt::skip]
@@ -60,9 +62,9 @@ const CHANGES: &[Case] = &[
         r#"{"map": "blog/prod", "op": "set", "name": "RELEASE", "value": "$RUN"}]}"#,
     )), CHANGED).goals(PROMPT),
     case("`env mark`", Cli("hv env mark PROD_0 --in blog -e prod --note $RUN"), &[Has("blog/prod")]),
-    case("Propose a change", Cli("hv env set KEY_0 --in bank -e prod --propose --reason test <<< $RUN"), &[Has("proposed")]).by("$OWNER")
+    case("Propose a change", Cli("hv env set KEY_0 --in bank -e prod --propose --reason test <<< $RUN"), &[Has("proposed")]).by("$OWNER").once()
         .after(PROPOSE),
-    case("Approve a change", Cli("hv env approve $(cut -d ' ' -f 2 proposed) --yes"), &[Has("applied")]).once().after(PROPOSE)
+    case("Approve a change", Cli("hv env approve $(cut -d ' ' -f 2 proposed) --yes"), &[Has("applied")]).by("$OWNER").once().after(PROPOSE)
         .then(Cli("hv env get KEY_1 --in bank -e prod"), &[Has("approved-")]),
 ];
 
@@ -103,7 +105,7 @@ const AUDIT: &[Case] = &[
     case("`audit search --all`", Cli("hv audit search --action secret.read --all | grep -o -- -service | sed -n '0~4650p'"), &[PerTeam("-service", 1)]),
     case("`audit export`", EXPORT_AUDIT, &[]).then(VERIFY_AUDIT, &[Has("OK, a complete export")]),
     case("`audit verify`", VERIFY_AUDIT, &[Has("OK, a complete export")]).after(EXPORT_AUDIT),
-    case("`access evidence`", Cli("hv access evidence --csv"), &[Scaled(r#""INC-"#, 10), Scaled("(1x by", 10)]),
+    case("`access evidence`", Cli("hv access evidence --csv"), &[Scaled(r#""INC-"#, 10), Scaled("/prod (1x by", 10)]),
     case("Evidence of a project", Native("GET admin/access-evidence?project=webshop000"), &[Scaled("INC-", 10)]).by("$OWNER"),
 ];
 
