@@ -128,8 +128,10 @@ upgrade() {
         inside cmp - "/proc/$(inside systemctl show --value -p MainPID hyperion-vault)/exe" || fail "the release still runs"
     # The kit that the release wrote stays current.
     eventually is_healthy
-    on laptop enter 'hyperion-vault backup vault.jsonl; hyperion-vault backup verify vault.jsonl'
+    on laptop enter 'hyperion-vault backup vault.jsonl'
+    expect_shown 'verified only its checksum'
     on laptop install_package
+    on laptop enter 'hyperion-vault backup verify vault.jsonl'
     passed 'the upgrade'
 }
 
