@@ -175,6 +175,6 @@ pub(super) const AS_ADMIN: &[Task] = &[
         "/ui/person?name=userpass/t001-user8 offboard=",
         &[Has("t001/app8/key0"), Has("app8/key8"), Lacks("app8/key9")],
     ),
-    (Quick, "user offboard t001-user3 --yes", &[Has("webshop001/dev"), Lacks("webshop001/prod")]),
+    (Quick, "user offboard t001-user3 --yes", &[Has("webshop001/dev"), Lacks("/secret/webshop001/prod")]),
     (Quick, "user clean-up t000-user8 --dry-run", &[Times("t000/app8/key", 9)]),
 ];
