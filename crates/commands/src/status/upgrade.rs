@@ -226,7 +226,7 @@ impl Report {
             logins.map(|login| ((&login.identity, &login.policies, &login.roles), login)),
         );
         let logins = Vec::from_iter(logins.into_values());
-        let own = readers(client, &logins, &environment.info.path).await?;
+        let own = readers(client, subjects, &logins, &environment.info.path).await?;
         for layer in layers {
             let mut secrets = vec![layer.path.clone()];
             if layer.is_folder {
@@ -235,7 +235,8 @@ impl Report {
             }
             let mut denied = BTreeSet::new();
             for secret in secrets {
-                denied.extend(&own - &readers(client, &logins, &secret).await?);
+                let subjects = allowed(client, None, &secret).await?;
+                denied.extend(&own - &readers(client, subjects, &logins, &secret).await?);
             }
             for (kind, name) in denied {
                 let problem = format!(
@@ -316,14 +317,14 @@ async fn allowed(client: &Client, who: Option<&str>, name: &str) -> anyhow::Resu
     Ok(findings.map(|found| found.subject).collect())
 }
 
-/// Returns the kind and name of everyone who can read the secret, and of those of `logins` that can.
+/// Returns the kind and name of the clients among the secret's `subjects`, and of those of `logins` that can read it.
 async fn readers(
     client: &Client,
+    subjects: Vec<SubjectInfo>,
     logins: &[&TokenDetails],
     name: &str,
 ) -> anyhow::Result<BTreeSet<(String, String)>> {
-    let subjects = allowed(client, None, name).await?.into_iter();
-    let clients = subjects.filter(|subject| subject.kind != "role" && subject.kind != "policy");
+    let clients = subjects.into_iter().filter(|subject| subject.kind != "role" && subject.kind != "policy");
     let mut readers = BTreeSet::from_iter(clients.map(|subject| (subject.kind, subject.name)));
     for TokenDetails { name: accessor, identity, .. } in logins {
         if !allowed(client, Some(accessor), name).await?.is_empty() {
