@@ -48,7 +48,7 @@ pub enum Unavailability {
     AuditDiskFull,
     /// The node's memory budget for requests is used up.
     MemoryExhausted,
-    /// The request's connection is over a limit.
+    /// The request's connection or watch is over a limit.
     ConnectionLimit,
     /// No leader or quorum is reachable.
     Quorum,

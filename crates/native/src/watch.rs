@@ -34,7 +34,7 @@ pub(crate) async fn watch(
     {
         call.audit.set_name(prefix);
     }
-    let watch = watches.open(query, authenticate).await?;
+    let watch = watches.open(call.client, query, authenticate).await?;
     let format = Format::requested(&call.headers);
     let first = stream::iter([vec![watch.progress()]]);
     let chunks = first.chain(stream::unfold(watch, next)).map(move |notices| format.encode(&notices));

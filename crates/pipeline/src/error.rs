@@ -159,7 +159,7 @@ impl RequestError {
             }
             // Clients can cause this at will. The audit log names them.
             AppError::Unavailable { cause: Unavailability::MemoryExhausted, .. } => {}
-            // The listener logs a rate-limited warning.
+            // The limit logs its own rate-limited warning.
             AppError::Unavailable { cause: Unavailability::ConnectionLimit, .. } => {}
             // The server log often shares that disk. `/readyz` and the metrics report the condition.
             AppError::Unavailable { cause: Unavailability::AuditDiskFull, .. } => {}

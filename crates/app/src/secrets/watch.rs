@@ -10,8 +10,10 @@ mod feed;
 mod inheritance;
 pub mod keep;
 mod moves;
+mod slots;
 mod stream;
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,11 +23,12 @@ use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::Watcher;
 use hyperion_vault_core::state::table::changes;
 use hyperion_vault_core::watch::{Cursor, CursorGone, Position, StreamId};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use self::feed::Feed;
 pub use self::moves::Moves;
+use self::slots::Slots;
 pub use self::stream::{Notice, Watch};
 use crate::error::{AppError, TokenProblem};
 use crate::state::grants::GrantVerifier;
@@ -60,7 +63,7 @@ pub struct Watches {
     replica: Arc<Replica>,
     grants: Arc<GrantVerifier>,
     feed: Feed,
-    slots: Arc<Semaphore>,
+    slots: Arc<Slots>,
     keep_alive: Duration,
     /// Each change ends the open watches.
     shed: watch::Sender<()>,
@@ -76,12 +79,11 @@ impl Watches {
         limits: WatchLimits,
         stop: CancellationToken,
     ) -> Watches {
-        let slots = Arc::new(Semaphore::new(limits.watches_max));
         Watches {
             replica,
             grants,
             feed: Feed::default(),
-            slots,
+            slots: Slots::new(limits.watches_max),
             keep_alive: limits.keep_alive,
             shed: watch::Sender::new(()),
             stop,
@@ -105,6 +107,7 @@ impl Watches {
     /// may be able to serve the watch.
     pub async fn open(
         self: &Arc<Self>,
+        client: IpAddr,
         mut query: WatchQuery,
         authenticate: Authenticate,
     ) -> Result<Watch, AppError> {
@@ -124,12 +127,7 @@ impl Watches {
             None => changes::bounds(&*self.replica.view())?.end(),
         };
         let cursor = Cursor { stream, position, within: query.after.and_then(|cursor| cursor.within) };
-        let slot = Arc::clone(&self.slots).try_acquire_owned().map_err(|_| {
-            AppError::unavailable(
-                "this node has too many open watches; try another node",
-                "watch limit reached",
-            )
-        })?;
+        let slot = self.slots.take(client)?;
         Ok(Watch::new(Arc::clone(self), query, cursor, authenticate, slot))
     }
 

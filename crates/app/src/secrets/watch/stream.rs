@@ -7,12 +7,13 @@ use hyperion_vault_core::mount::MountId;
 use hyperion_vault_core::policy::Watcher;
 use hyperion_vault_core::state::table::changes;
 use hyperion_vault_core::watch::{Change, ChangeKind, Cursor};
-use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::sync::watch;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
 use super::feed::Recent;
 use super::inheritance::{Dependent, Inheritance};
+use super::slots::Slot;
 use super::{Authenticate, WatchQuery, Watches, authorize, check_current};
 use crate::error::AppError;
 
@@ -45,7 +46,7 @@ pub struct Watch {
     /// The sequence number in the last cursor that the client received.
     reported: u64,
     keep_alive_at: Instant,
-    _slot: OwnedSemaphorePermit,
+    _slot: Slot,
 }
 
 impl Watch {
@@ -54,7 +55,7 @@ impl Watch {
         query: WatchQuery,
         cursor: Cursor,
         authenticate: Authenticate,
-        slot: OwnedSemaphorePermit,
+        slot: Slot,
     ) -> Watch {
         Watch {
             feed: watches.feed.subscribe(),

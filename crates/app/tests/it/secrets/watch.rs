@@ -29,7 +29,7 @@ fn start() -> (Arc<Member>, Arc<Watches>) {
     let member = Arc::new(Member::at_level(FEATURE_LEVEL));
     member.apply(Command::KeepChanges(KeepChanges { keep: KEEP }));
     let replica = Arc::new(Replica::new(Arc::clone(&member) as Arc<_>, MockClock::new()));
-    let limits = WatchLimits { watches_max: 2, keep_alive: Duration::from_secs(10) };
+    let limits = WatchLimits { watches_max: 4, keep_alive: Duration::from_secs(10) };
     let grants = Arc::new(GrantVerifier::new(&[]));
     let watches = Arc::new(Watches::new(replica, grants, limits, CancellationToken::new()));
     tokio::spawn(Arc::clone(&watches).follow());
@@ -37,11 +37,15 @@ fn start() -> (Arc<Member>, Arc<Watches>) {
 }
 
 async fn open(watches: &Arc<Watches>) -> Result<Watch, AppError> {
+    open_from(watches, "10.0.0.1").await
+}
+
+async fn open_from(watches: &Arc<Watches>, client: &str) -> Result<Watch, AppError> {
     let role = Role::built_in(Timestamp::EPOCH).unwrap();
     let admin = Principal::from_role(TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"), &role);
     let watcher = Watcher { principal: Some(admin), reads_by_address: None };
     let query = WatchQuery { mount: Mount::default(), prefixes: Vec::new(), after: None };
-    watches.open(query, Box::new(move || Ok(watcher.clone()))).await
+    watches.open(client.parse().unwrap(), query, Box::new(move || Ok(watcher.clone()))).await
 }
 
 async fn create(member: &Member, numbers: Range<u64>) {
@@ -79,12 +83,18 @@ async fn slow_consumer_catches_up_until_its_changes_are_removed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn open_watches_are_limited() {
+async fn one_address_cannot_take_all_watches() {
     let (_member, watches) = start();
-    let (first, _second) = (open(&watches).await.unwrap(), open(&watches).await.unwrap());
-    assert!(open(&watches).await.is_err_and(|error| error.to_string().contains("too many open watches")));
-    drop(first);
-    assert!(open(&watches).await.is_ok());
+    let refusal = async |client| open_from(&watches, client).await.err().unwrap().to_string();
+    let mut fleet = Vec::new();
+    for client in ["2001:db8::1", "2001:db8::1", "2001:db8::2"] {
+        fleet.push(open_from(&watches, client).await.unwrap());
+    }
+    assert!(refusal("2001:db8::3").await.contains("too many open watches from this address;"));
+    let _other = open_from(&watches, "10.0.0.1").await.unwrap();
+    assert!(refusal("10.0.0.2").await.contains("too many open watches;"));
+    fleet.pop();
+    assert!(open_from(&watches, "2001:db8::3").await.is_ok());
 }
 
 #[tokio::test(start_paused = true)]
