@@ -27,8 +27,8 @@ const CONFIRMATION_WORD: &str = "restore";
 const NAMES_SHOWN: usize = 20;
 /// The kinds whose removals are the leavers who can log in again. All of them are printed.
 const LEAVERS: [&str; 2] = ["suspensions", "user deletions"];
-const NO_CHANGE: &str = "nothing would change, because the backup matches the current data; to undo damage, name an \
-    earlier backup from `hyperion-vault restore --list`";
+const NO_CHANGE: &str = "nothing would change; if the backup was taken after the damage, name an earlier one from \
+    `hyperion-vault restore --list`";
 const HOW_TO_UNDO: &str = "to undo this, roll back to a version in `secret history`, or undelete a secret in `secret list --deleted`";
 
 /// Replace the cluster's data with a backup.

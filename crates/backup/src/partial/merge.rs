@@ -19,7 +19,7 @@ use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::project::Project;
 use hyperion_vault_core::secret::{Hidden, Secret, SecretId, SecretKind, Version, VersionNumber};
 use hyperion_vault_core::state::content::{ContentRecord, StoredVersion};
-use hyperion_vault_core::state::table::{kv_mounts, secrets, versions};
+use hyperion_vault_core::state::table::{kv_mounts, meta, secrets, versions};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::{AssociatedData, SecretPayload};
 use parking_lot::Mutex;
@@ -30,6 +30,9 @@ type Values = BTreeMap<VersionNumber, Version>;
 
 const PASSWORDS_KEPT: &str = "database passwords that have changed since the backup stay current, because the backup's no \
     longer work; `secret history` lists the earlier ones";
+
+const LIMITS_KEPT: &str = "limits on past versions that have been raised since the backup stay, because the backup's could \
+    erase versions; `secret set --keep` lowers one";
 
 const DESTROYED_KEPT: &str =
     "versions that were destroyed after the backup stay destroyed, unless you pass --restore-destroyed";
@@ -148,9 +151,7 @@ impl Merger<'_> {
         {
             return Ok(self.keep_value(live, draft));
         }
-        // A lower limit from the backup would erase versions at the next write.
-        let HistorySettings { versions_max, keep_for, .. } = live_history.settings;
-        draft.history.settings = HistorySettings { versions_max, keep_for, ..old_history.settings.clone() };
+        draft.history.settings = self.history_settings(live, &live_history, &old_history)?;
         let same_rotation = old.secret.kind == live.kind && old.secret.target == live.target;
         let wanted = old_history.version(old.secret.current);
         let keeps_password = same_rotation && self.has_newer_password(live, &live_history, wanted).await?;
@@ -198,6 +199,29 @@ impl Merger<'_> {
             staged.extend(self.deleted_copy(live, live_history).await?);
         }
         Ok(staged)
+    }
+
+    /// Returns the backup's settings, but with the live limits on past versions if the backup's could erase some at the next write.
+    fn history_settings(
+        &self,
+        secret: &Secret,
+        live: &History,
+        old: &History,
+    ) -> Result<HistorySettings, AppError> {
+        let HistorySettings { versions_max, keep_for, .. } = live.settings;
+        let with_live_limits = HistorySettings { versions_max, keep_for, ..old.settings.clone() };
+        if with_live_limits == old.settings {
+            return Ok(with_live_limits);
+        }
+        let mount = kv_mounts::settings_for(&**self.view, &secret.name)?.unwrap_or_default();
+        let level = meta::feature_level(&**self.view)?;
+        if old.versions_max(secret.kind, &mount) >= live.versions_max(secret.kind, &mount)
+            && old.keep_for(secret.format, &mount, level) >= live.keep_for(secret.format, &mount, level)
+        {
+            return Ok(old.settings.clone());
+        }
+        notify(LIMITS_KEPT);
+        Ok(with_live_limits)
     }
 
     /// Whether a version of the backup has been destroyed since. After a full restore, its number may be another version's.

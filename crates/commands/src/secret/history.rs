@@ -171,14 +171,15 @@ pub(super) async fn with_undelete_hint(client: &Client, name: &str, error: Clien
     if !is_missing {
         return error;
     }
-    // If these lookups fail, report the original error.
-    let deleted = client.deleted_secrets(name).await.unwrap_or_default();
-    let deletion_times =
-        deleted.into_iter().filter(|secret| secret.name == name).map(|secret| secret.deleted_at);
-    // A KV delete keeps the secret and marks its latest version as deleted.
-    let last = client.history(name, false).await.ok().and_then(|mut versions| versions.pop());
-    let last = last.filter(|version| version.state == VersionState::Deleted);
-    match deletion_times.max().or(last.and_then(|version| version.deleted_at)) {
+    let deleted_at = if let Ok(mut versions) = client.history(name, false).await {
+        // A KV delete keeps the secret and marks its latest version as deleted.
+        versions.pop().filter(|last| last.state == VersionState::Deleted).and_then(|last| last.deleted_at)
+    } else {
+        // If this lookup fails, report the original error.
+        let deleted = client.deleted_secrets(name).await.unwrap_or_default();
+        deleted.into_iter().filter(|secret| secret.name == name).map(|secret| secret.deleted_at).max()
+    };
+    match deleted_at {
         Some(at) => error.context(format!("{name} was deleted at {at} (restore it with `secret undelete`)")),
         None => error,
     }

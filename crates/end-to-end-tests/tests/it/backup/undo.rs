@@ -32,6 +32,38 @@ async fn read(vault: &Vault, name: &str) -> (Value, Value) {
     (read["version"].take(), read["value"].take())
 }
 
+/// Regression test: a lowered limit stayed, so the next write erased the restored versions again.
+#[tokio::test]
+async fn the_higher_limit_on_past_versions_wins() {
+    let vault = Vault::start(&[]);
+    for name in ["shop/lowered", "shop/raised"] {
+        pipe(&vault, &format!("secret put {name}"), "one");
+        pipe(&vault, &format!("secret put {name}"), "two");
+    }
+    ok(&vault, "secret set shop/raised --keep 0");
+    ok(&vault, "backup monday");
+    ok(&vault, "secret set shop/lowered --keep 0");
+    ok(&vault, "secret set shop/raised --keep 5");
+
+    let attempt = |line: &str| run(&vault, &Vec::from_iter(line.split(' ')));
+    expect_code(&attempt("restore monday --secret shop/raised --dry-run"), 0, "raised since the backup stay");
+    assert!(
+        ok(&vault, "restore monday --prefix shop --dry-run")
+            .contains("1 changed, 0 removed\n  ~ shop/lowered")
+    );
+    ok(&vault, "restore monday --prefix shop --yes");
+    for name in ["shop/lowered", "shop/raised"] {
+        pipe(&vault, &format!("secret put {name}"), "three");
+        assert_eq!(ok(&vault, &format!("secret get {name} --version 2")), "two");
+    }
+    assert_eq!(ok(&vault, "secret get shop/lowered --version 1"), "one");
+
+    // The deleted copy with the replaced settings does not make the secret a deleted one.
+    deleted_id(&vault, "shop/lowered");
+    let missing = attempt("secret get shop/lowered --version 9");
+    assert!(!missing.status.success() && !String::from_utf8_lossy(&missing.stderr).contains("was deleted"));
+}
+
 /// Regression test: the restore of a folder erased all later values and secrets.
 #[tokio::test]
 async fn a_restore_from_the_wrong_day_can_be_undone() {
