@@ -60,7 +60,7 @@ pub struct MigrateArgs {
     /// Resolve the conflict at this path with the source's state. A trailing * matches any suffix. Repeatable
     #[arg(long, value_name = "PATH")]
     overwrite: Vec<String>,
-    /// Accept that a login, entity or group from the report has other rights, and enable it; a trailing * matches any suffix (repeatable)
+    /// Accept that a user, login role, entity or group from the report has other rights, and enable it; a trailing * matches any suffix (repeatable)
     #[arg(long, value_name = "PATH")]
     accept_rights: Vec<String>,
     /// Leave out people, groups, auth methods, MFA, rate limits and the default policy. Use it for a development server

@@ -64,7 +64,7 @@ pub const ROLE: Question = required(
     "The role to grant. If it does not exist, it is created, unless the folder is an environment, which has its own",
 );
 pub const LOGIN_ROLE: Question =
-    required("login_role", Word, "Login role", "Needed if another login already grants the role").or("");
+    required("login_role", Word, "Login role", "Needed if another login role already grants the role").or("");
 pub const FOLDER: Question = required(
     "folder",
     Word,

@@ -54,7 +54,7 @@ enum AccessCommand {
 
 /// Explain whether someone may do something with a secret or any other path.
 ///
-/// Exits with 0 if they may, also under a condition, and with 4 if not. A person may do what any of their linked logins may. If several subjects have the name, all must be allowed.
+/// Exits with 0 if they may, also under a condition, and with 4 if not. A person may do what any of their linked accounts may. If several subjects have the name, all must be allowed.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault access check ada read shop/db

@@ -138,19 +138,19 @@ struct DeleteUser {
     confirmation: Confirmation,
 }
 
-/// Link two logins of one person.
+/// Link two accounts of one person.
 ///
 /// They then share their groups, roles, policies and second factors, and are disabled and offboarded together. Check first
-/// that the same person controls both. A group that a provider reports for one login counts for the other for 7 days after
+/// that the same person controls both. A group that a provider reports for one account counts for the other for 7 days after
 /// the provider last confirmed it. An LDAP directory is asked at every login and renewal.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault user link ldap/ada oidc/ada@example.com
   hyperion-vault user link ldap/ada userpass/ada --different")]
 struct Link {
-    /// The login whose entity remains, as in `access people`
+    /// The account whose entity remains, as in `access people`
     name: String,
-    /// The other login
+    /// The other account
     other: String,
     /// Record that they are different people, so that offboarding one no longer names the other
     #[arg(long)]

@@ -48,7 +48,7 @@ pub struct SearchArgs {
     /// List only what was read during this temporary grant; `project show` has the IDs
     #[arg(long, value_name = "ID", requires = IN_PROJECT, conflicts_with = "filter")]
     grant: Option<String>,
-    /// Filter by person: a user name, a login such as ldap/ada, or an entity's name or ID. Finds what they did, changes of
+    /// Filter by person: a user name, an account such as ldap/ada, or an entity's name or ID. Finds what they did, changes of
     /// their rights, and their failed logins
     #[arg(long)]
     person: Option<String>,

@@ -10,15 +10,15 @@ use super::change::ChangeOptions;
 use super::parse_environment;
 use crate::insist::AllowTokenlessReads;
 
-/// Let environments inherit the variables of others or of a login, or end that.
+/// Let environments inherit the variables of others or of a password secret, or end that.
 ///
 /// Everyone who can read an environment can also read its layers, and `run` and `env` merge them. A new layer overrides
 /// the earlier ones, and the environment overrides them all. A layer brings its own layers along, and the environments that
 /// inherit this one follow the change. The command first shows who gains or loses access.
 ///
-/// With --as, the layer is a secret with a username and a password, such as a rotating database login. An admin, or an
+/// With --as, the layer is a secret with a username and a password, such as a rotating database password. An admin, or an
 /// owner of the project that contains it, must add it or first share it with `project share`. From then on, reading
-/// the login needs a token.
+/// the secret needs a token.
 #[derive(Args)]
 #[command(
     group(ArgGroup::new("change").required(true).multiple(true)),
@@ -33,10 +33,10 @@ pub(super) struct LayerArgs {
     /// Environment that inherits (repeatable)
     #[arg(short, long, required = true, value_name = "NAME", value_delimiter = ',', value_parser = parse_environment)]
     environment: Vec<String>,
-    /// Environment of this project, PROJECT/NAME that another one shares, or a login (repeatable)
+    /// Environment of this project, PROJECT/NAME that another one shares, or a password secret (repeatable)
     #[arg(long, value_name = "LAYER", value_delimiter = ',', group = "change")]
     add: Vec<String>,
-    /// Add a login as the variables `PREFIX_USERNAME` and `PREFIX_PASSWORD`
+    /// Add a password secret as the variables `PREFIX_USERNAME` and `PREFIX_PASSWORD`
     #[arg(long = "as", value_name = "PREFIX", requires = "add", value_parser = LoginPrefix::parse)]
     prefix: Option<LoginPrefix>,
     /// Layer to stop inheriting; its variables are not deleted (repeatable)
@@ -51,11 +51,11 @@ pub(super) struct LayerArgs {
     options: ChangeOptions,
 }
 
-/// Let other projects use an environment or a login as a layer, or withdraw it.
+/// Let other projects use an environment or a password secret as a layer, or withdraw it.
 ///
 /// Their owners can then let anyone read it. They cannot change it or share it further. To use an environment
 /// that has layers, they need those shared too.
-/// Only an admin, or an owner of the project that contains it, can share a login.
+/// Only an admin, or an owner of the project that contains it, can share a password secret.
 #[derive(Args)]
 #[command(
     group(ArgGroup::new("change").required(true).multiple(true)),
@@ -65,7 +65,7 @@ pub(super) struct LayerArgs {
   hyperion-vault project share /secret/db/web --with shop"
 )]
 pub(super) struct ShareArgs {
-    /// Name or full path of the project, or without -e, of a login
+    /// Name or full path of the project, or without -e, of a password secret
     name: String,
     /// Environment to share (repeatable)
     #[arg(short, long, value_name = "NAME", value_delimiter = ',', value_parser = parse_environment)]

@@ -161,7 +161,7 @@ struct Grant {
     /// Name or full path of the project
     #[arg(id = IN_PROJECT, value_name = "NAME")]
     name: String,
-    /// A username, or a login such as ldap/ada
+    /// A username, or an account such as ldap/ada
     #[arg(required_unless_present = "group", conflicts_with = "group")]
     person: Option<String>,
     /// A group, instead of a person

@@ -37,7 +37,7 @@ use crate::project::{IN_PROJECT, Scope};
   hyperion-vault access kept bob --left oncall --end-kept"
 )]
 pub(super) struct RemainingAccess {
-    /// A username, or a login such as ldap/ada
+    /// A username, or an account such as ldap/ada
     #[arg(required_unless_present_any = ["group", "role", "policy", "left"], conflicts_with = "group")]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     person: Option<String>,

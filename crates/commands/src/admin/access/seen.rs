@@ -17,7 +17,7 @@ use crate::project::IN_PROJECT;
 #[command(after_help = "Example:
   hyperion-vault access seen bob --in shop")]
 pub(super) struct Seen {
-    /// A username or login, even a deleted one
+    /// A username or account, even a deleted one
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     person: String,
     /// Name or full path of the project

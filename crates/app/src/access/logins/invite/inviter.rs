@@ -60,7 +60,7 @@ impl Inviter {
     pub(super) fn name_taken(&self, name: &AuthName) -> AppError {
         AppError::Invalid(match self {
             Inviter::Operator(_) => format!(
-                "user {name} already exists and has a password; choose another name, or use `user edit` or \
+                "user {name} already exists; choose another name, or use `user edit` or \
                  `user reset-password`. If the wrong person used the link, run `user offboard`, `mfa reset`, \
                  `user reset-password` and `user enable`"
             ),
