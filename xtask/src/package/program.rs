@@ -15,7 +15,9 @@ pub(super) const GLIBC: &str = "2.31";
 
 /// `$0` is the virtual environment with the linker, `$1` further compiler flags and `$2` the target.
 /// Host paths are remapped because they would appear in panic messages and make the build unreproducible.
+/// A wrapper's path is part of every symbol name, so a profile recorded with one would not match another build.
 const BUILD: &str = r#"export PATH="$0/bin:$PATH"
+unset RUSTC_WORKSPACE_WRAPPER
 export RUSTFLAGS="--remap-path-prefix=${CARGO_HOME:-$HOME/.cargo}=cargo --remap-path-prefix=$PWD=. $1"
 shift
 exec cargo zigbuild --locked --profile dist --package hyperion-vault --target-dir target --target "$@" >&2"#;
