@@ -31,8 +31,11 @@ type Values = BTreeMap<VersionNumber, Version>;
 const PASSWORDS_KEPT: &str = "database passwords that have changed since the backup stay current, because the backup's no \
     longer work; `secret history` lists the earlier ones";
 
-const LIMITS_KEPT: &str = "limits on past versions that have been raised since the backup stay, because the backup's could \
-    erase versions; `secret set --keep` lowers one";
+const LIMITS_RESTORED: &str =
+    "limits on past versions that have been lowered since the backup are raised again";
+
+const LIMITS_KEPT: &str = "some limits on past versions differ from the backup's and stay, because the backup's could erase \
+    versions; a secret's next write applies its limit to the restored versions too, and `secret set --keep` changes it";
 
 const DESTROYED_KEPT: &str =
     "versions that were destroyed after the backup stay destroyed, unless you pass --restore-destroyed";
@@ -151,7 +154,7 @@ impl Merger<'_> {
         {
             return Ok(self.keep_value(live, draft));
         }
-        draft.history.settings = self.history_settings(live, &live_history, &old_history)?;
+        draft.history.settings = self.history_settings((live, &live_history), (&old.secret, &old_history))?;
         let same_rotation = old.secret.kind == live.kind && old.secret.target == live.target;
         let wanted = old_history.version(old.secret.current);
         let keeps_password = same_rotation && self.has_newer_password(live, &live_history, wanted).await?;
@@ -201,12 +204,12 @@ impl Merger<'_> {
         Ok(staged)
     }
 
-    /// Returns the backup's settings, but with the live limits on past versions if the backup's could erase some at the next write.
+    /// Returns the backup's settings, but with the live limits on past versions unless the backup's keep all that those do.
+    /// The limits of a rotating secret also depend on who supplied each version, and are not compared.
     fn history_settings(
         &self,
-        secret: &Secret,
-        live: &History,
-        old: &History,
+        (secret, live): (&Secret, &History),
+        (old_secret, old): (&Secret, &History),
     ) -> Result<HistorySettings, AppError> {
         let HistorySettings { versions_max, keep_for, .. } = live.settings;
         let with_live_limits = HistorySettings { versions_max, keep_for, ..old.settings.clone() };
@@ -215,13 +218,11 @@ impl Merger<'_> {
         }
         let mount = kv_mounts::settings_for(&**self.view, &secret.name)?.unwrap_or_default();
         let level = meta::feature_level(&**self.view)?;
-        if old.versions_max(secret.kind, &mount) >= live.versions_max(secret.kind, &mount)
-            && old.keep_for(secret.format, &mount, level) >= live.keep_for(secret.format, &mount, level)
-        {
-            return Ok(old.settings.clone());
-        }
-        notify(LIMITS_KEPT);
-        Ok(with_live_limits)
+        let keeps_all = [secret.kind, old_secret.kind] == [SecretKind::Manual; 2]
+            && old.versions_max(secret.kind, &mount) >= live.versions_max(secret.kind, &mount)
+            && old.keep_for(old_secret.format, &mount, level) >= live.keep_for(secret.format, &mount, level);
+        notify(if keeps_all { LIMITS_RESTORED } else { LIMITS_KEPT });
+        Ok(if keeps_all { old.settings.clone() } else { with_live_limits })
     }
 
     /// Whether a version of the backup has been destroyed since. After a full restore, its number may be another version's.

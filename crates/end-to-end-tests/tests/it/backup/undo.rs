@@ -46,12 +46,12 @@ async fn the_higher_limit_on_past_versions_wins() {
     ok(&vault, "secret set shop/raised --keep 5");
 
     let attempt = |line: &str| run(&vault, &Vec::from_iter(line.split(' ')));
-    expect_code(&attempt("restore monday --secret shop/raised --dry-run"), 0, "raised since the backup stay");
+    expect_code(&attempt("restore monday --secret shop/raised --dry-run"), 0, "the backup's and stay");
     assert!(
         ok(&vault, "restore monday --prefix shop --dry-run")
             .contains("1 changed, 0 removed\n  ~ shop/lowered")
     );
-    ok(&vault, "restore monday --prefix shop --yes");
+    expect_code(&attempt("restore monday --prefix shop --yes"), 0, "are raised again");
     for name in ["shop/lowered", "shop/raised"] {
         pipe(&vault, &format!("secret put {name}"), "three");
         assert_eq!(ok(&vault, &format!("secret get {name} --version 2")), "two");
@@ -62,6 +62,24 @@ async fn the_higher_limit_on_past_versions_wins() {
     deleted_id(&vault, "shop/lowered");
     let missing = attempt("secret get shop/lowered --version 9");
     assert!(!missing.status.success() && !String::from_utf8_lossy(&missing.stderr).contains("was deleted"));
+}
+
+/// An unset limit keeps ten versions of a manual secret, but no generated version of a rotating one.
+#[tokio::test]
+async fn a_limit_stays_if_rotation_has_been_turned_on_or_off() {
+    let vault = Vault::start(&[]);
+    pipe(&vault, "secret put key", "one");
+    ok(&vault, "secret set key --rotate-every 30d");
+    ok(&vault, "backup monday");
+    ok(&vault, "secret set key --keep 5");
+    ok(&vault, "secret rotate key");
+    let generated = ok(&vault, "secret get key");
+    ok(&vault, "secret set key --no-rotation");
+    pipe(&vault, "secret put key", "three");
+
+    ok(&vault, "restore monday --secret key --yes");
+    ok(&vault, "secret rotate key");
+    assert_eq!(ok(&vault, "secret get key --version 2"), generated);
 }
 
 /// Regression test: the restore of a folder erased all later values and secrets.
