@@ -92,7 +92,10 @@ async fn a_grant_that_is_neither_logged_nor_stored_fails_its_periods_only() {
     for _ in 0..15 {
         ada.json(&give).await;
     }
+    // A running node would notice the removal within moments, and then fail both periods.
+    company.vault.terminate();
     std::fs::remove_file(segment).unwrap();
+    company.vault.resume();
     let evidence = |since: &str| run(&company.vault, &["access", "evidence", "--since", since]);
     expect_code(&evidence(&running), 1, "may be neither logged nor stored");
     expect_code(&evidence(&replaced), 0, "nothing read");
