@@ -8,9 +8,10 @@
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
+use hyperion_vault_core::lockout::client_network;
 use hyperion_vault_telemetry::throttle::LogThrottle;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
@@ -18,8 +19,6 @@ use tokio::time::timeout;
 
 use super::serve::ConnectionLimits;
 
-/// IPv6 clients are grouped by /64, because one client usually controls at least that much (RFC 6177 §2).
-const CLIENT_PREFIX_BITS: u32 = 64;
 /// This fraction of the regular slots is only for clients that are below the per-client limit.
 const RESERVE_DIVISOR: usize = 4;
 
@@ -63,7 +62,7 @@ impl ConnectionSlots {
     fn assign(self: &Arc<Self>, address: IpAddr, is_exempt: bool) -> ConnectionSlot {
         let slot = ConnectionSlot {
             slots: Arc::clone(self),
-            client: client_key(address),
+            client: client_network(address).addr(),
             is_exempt,
             permit: OnceLock::new(),
             eviction: Arc::default(),
@@ -182,17 +181,6 @@ impl Drop for ConnectionSlot {
             if *count.get() == 0 {
                 count.remove();
             }
-        }
-    }
-}
-
-/// Returns the key for the per-client limit: the IPv4 address, or the IPv6 /64 prefix.
-fn client_key(address: IpAddr) -> IpAddr {
-    match address {
-        IpAddr::V4(_) => address,
-        IpAddr::V6(address) => {
-            let network = address.to_bits() & (u128::MAX << (Ipv6Addr::BITS - CLIENT_PREFIX_BITS));
-            IpAddr::V6(Ipv6Addr::from_bits(network))
         }
     }
 }
